@@ -60,7 +60,7 @@ test-mongo: ## Run the parts of test-all that use MongoDB's replica sets and sha
 	@$(MAKE) --no-print-directory test-all PARTS='mongo mongo-failovers outages programs-mongo programs-recovery'
 
 # The tests of the root are in internal/apitest, so `go test -cover .` counts only its examples.
-# To count only some tests: make cover COVER='. ./internal/apitest'
+# To count only some tests: make cover COVER='. ./internal/apitest ./internal/engine/...'
 COVER ?= ./...
 .PHONY: cover
 cover: ## Test the main module without servers, and print the coverage of the root, the engine and all of it

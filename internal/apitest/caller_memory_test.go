@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // buffers lends strings and bytes as Fiber does: their memory is used again after the request.
@@ -37,7 +38,7 @@ func TestCallKeepsNoMemoryOfItsCaller(t *testing.T) {
 		"store": nil, "local cache": {idem.WithLocalCache(10)}, "raw codec": {idem.WithCodec(codec.Raw())}, "JSON": {idem.WithCodec(codec.JSON())},
 	} {
 		b := new(buffers)
-		op, err := idem.NewOperation(idem.Alias(b.text("payments")), newSpy(t), idem.AtLeastOnce, append(opts, idem.WithKeySpace(b.text("space")))...)
+		op, err := idem.NewOperation(idem.Alias(b.text("payments")), spy.New(t), idem.AtLeastOnce, append(opts, idem.WithKeySpace(b.text("space")))...)
 		testenv.Must(t, err)
 		b.overwrite()
 
@@ -93,13 +94,13 @@ func TestWrappedFunctionKeepsNoMemoryOfItsCaller(t *testing.T) {
 func TestOutcomeIsStoredInTheBackgroundUnderItsOwnKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		b, store := new(buffers), newSpy(t)
+		b, store := new(buffers), spy.New(t)
 		op := operationOn(t, store, idem.AtMostOnce)
-		store.set(&store.completes, fails)
+		store.Set(&store.CompleteHook, spy.Fails)
 		testenv.Must(t, idem.Do(t.Context(), b.text("order-7"), nothing, idem.On(op)))
 		b.overwrite()
 
-		store.set(&store.completes, nil)
+		store.Set(&store.CompleteHook, nil)
 		testenv.Must(t, op.Drain(t.Context()))
 		if !isStored(t, op, "order-7") {
 			t.Error("the key has no outcome")

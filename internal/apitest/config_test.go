@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -135,7 +136,7 @@ func TestErrorsOfNewOperationSayWhatToChange(t *testing.T) {
 
 func TestWrongCallIsRefusedBeforeTheStoreIsAsked(t *testing.T) {
 	t.Parallel()
-	store := newSpy(t)
+	store := spy.New(t)
 	op := operationOn(t, store, idem.AtLeastOnce)
 	rows := []struct {
 		key    string
@@ -165,7 +166,7 @@ func TestWrongCallIsRefusedBeforeTheStoreIsAsked(t *testing.T) {
 		if !strings.Contains(err.Error(), row.says) {
 			t.Errorf("%v\n\tdoes not say %q", err, row.says)
 		}
-		if pay.runs.Load() != 0 || store.claimed.Load() != 0 {
+		if pay.runs.Load() != 0 || store.Claims.Load() != 0 {
 			t.Fatalf("the store was asked before the call was refused: %v", err)
 		}
 	}
@@ -266,4 +267,17 @@ func TestEqualKeysInDifferentScopesAreDifferentKeys(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
+	t.Parallel()
+	opt := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
+	_, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, opt)
+	wantError(t, err, idem.ErrConfig)
+	_, err = idem.NewOperation("p", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(nil))
+	wantError(t, err, idem.ErrConfig)
+	caps := stores.Memory(t).Capabilities()
+	caps.Features = 0
+	_, err = idem.NewOperation("p", &declares{caps: caps}, idem.AtMostOnce, opt)
+	wantError(t, err, idem.ErrConfig)
 }

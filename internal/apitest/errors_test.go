@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestErrorTextIsOneLine(t *testing.T) {
@@ -52,10 +53,10 @@ func TestConfigurationErrorWrapsItsCause(t *testing.T) {
 func TestConcurrentCallsGetTheSameStoreError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, texts := newSpy(t), make(chan string, 2)
+		store, texts := spy.New(t), make(chan string, 2)
 		op := operationOn(t, store, idem.AtLeastOnce)
 		slow := func(context.Context, func() error) error { time.Sleep(time.Second / 2); return driver.ErrBusy }
-		store.claims = []hook{slow}
+		store.ClaimHooks = []spy.Hook{slow}
 		for range 2 {
 			go func() {
 				err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(op))

@@ -18,6 +18,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -135,7 +136,7 @@ func committed(do func() (driver.TransactResult, error)) (driver.TransactResult,
 
 // gone returns an error without sending the transaction.
 func gone(func() (driver.TransactResult, error)) (driver.TransactResult, error) {
-	return driver.TransactResult{}, errCut
+	return driver.TransactResult{}, spy.ErrCut
 }
 
 func TestFunctionRunsAgainAfterADeadlock(t *testing.T) {
@@ -226,7 +227,7 @@ func TestFunctionDoesNotRunIfTheTransactionCannotBegin(t *testing.T) {
 	l.hooks = append(l.hooks, gone)
 	op, pay := operationOn(t, l, idem.ExactlyOnce), new(charge)
 	_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
-	if wantError(t, err, idem.ErrStore); !errors.Is(err, errCut) || pay.runs.Load() != 0 {
+	if wantError(t, err, idem.ErrStore); !errors.Is(err, spy.ErrCut) || pay.runs.Load() != 0 {
 		t.Fatal(err, pay.runs.Load())
 	}
 }
@@ -454,5 +455,66 @@ func TestCancelledCallDoesNotReturnWhileItUsesTheTransactionOfItsCaller(t *testi
 				t.Errorf("with a timeout of %v, the driver went on for %v after the call, want 0", timeout, got)
 			}
 		})
+	}
+}
+
+func TestHalfCommittedTransactionIsAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	l := newLedger(t)
+	l.hooks = []transactHook{committed, func(func() (driver.TransactResult, error)) (driver.TransactResult, error) {
+		return driver.TransactResult{Claim: driver.ClaimResult{Decision: driver.DecisionUncertain, Own: true, Fence: 1, Attempt: 1}}, nil
+	}}
+	res, err := idem.ExecuteResult(t.Context(), "pay-42", book, idem.On(operationOn(t, l, idem.ExactlyOnce)))
+	if !errors.Is(err, idem.ErrOutcomeUnknown) {
+		t.Errorf("%+v, %v", res, err)
+	}
+}
+
+// rolledBack is a store that rolls back the first transaction and loses the reply to its COMMIT.
+type rolledBack struct {
+	*ledger
+
+	once sync.Once
+}
+
+func (r *rolledBack) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	first := false
+	r.once.Do(func() { first = true })
+	if !first {
+		return r.ledger.Transact(ctx, p, fn)
+	}
+	_, err = r.ledger.Transact(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		_, err := fn(ctx, c)
+		return driver.CompleteParams{}, errors.Join(spy.ErrCut, err)
+	})
+	return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+}
+
+func TestRepeatedTransactionHasTheDeadlineOfTheCaller(t *testing.T) {
+	t.Parallel()
+	runs := 0
+	_, err := idem.Execute(t.Context(), "pay-42", func(ctx context.Context) (receipt, error) {
+		if _, limited := ctx.Deadline(); limited {
+			t.Error("the function has a deadline, although the caller has none")
+		}
+		runs++
+		return book(ctx)
+	}, idem.On(operationOn(t, &rolledBack{ledger: newLedger(t)}, idem.ExactlyOnce)))
+	if err != nil || runs != 2 {
+		t.Errorf("%v after %d runs", err, runs)
+	}
+}
+
+func TestOutcomeOfATransactionIsCachedAfterTheCommit(t *testing.T) {
+	t.Parallel()
+	l := newLedger(t)
+	op := operationOn(t, l, idem.ExactlyOnce, idem.WithLocalCache(10))
+	for range 5 {
+		if got, err := idem.Execute(t.Context(), "pay-42", book, idem.On(op)); err != nil || got.Amount != 500 {
+			t.Fatal(got, err)
+		}
+	}
+	if l.calls != 1 || l.effects(t, "pay-42") != 1 {
+		t.Fatalf("%d transactions, %d effects", l.calls, l.effects(t, "pay-42"))
 	}
 }

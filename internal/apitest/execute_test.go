@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestDuplicateGetsTheStoredResult(t *testing.T) {
@@ -88,7 +89,7 @@ func TestPanicAndGoexitEndTheClaimAndContinue(t *testing.T) {
 		for g, want := range map[idem.Guarantee]driver.State{
 			idem.AtLeastOnce: driver.StateReleased, idem.AtMostOnce: driver.StateUncertain,
 		} {
-			store := newSpy(t)
+			store := spy.New(t)
 			op := operationOn(t, store, g)
 			returned, recovered := false, any(nil)
 			var wg sync.WaitGroup
@@ -101,7 +102,7 @@ func TestPanicAndGoexitEndTheClaimAndContinue(t *testing.T) {
 			if returned || (name == "panic") != (recovered == "bug") {
 				t.Fatalf("%s, %v: Do returned: %v, recovered: %v; the panic or exit must continue", name, g, returned, recovered)
 			}
-			if n := store.completed.Load() + store.released.Load(); n != 1 {
+			if n := store.Completions.Load() + store.Releases.Load(); n != 1 {
 				t.Fatalf("%s, %v: the claim was ended %d times, want 1", name, g, n)
 			}
 			rec, _, err := op.Inspect(t.Context(), "pay-42")
@@ -116,7 +117,7 @@ func TestOutcomeIsStoredAlthoughTheCallIsCancelled(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		synctest.Test(t, func(t *testing.T) {
-			op, pay := operationOn(t, newSpy(t), g), new(charge)
+			op, pay := operationOn(t, spy.New(t), g), new(charge)
 			ctx, cancel := context.WithCancel(t.Context())
 			res, err := idem.ExecuteResult(ctx, "pay-42", func(ctx context.Context) (receipt, error) {
 				cancel()
@@ -138,10 +139,10 @@ func TestOutcomeIsStoredAlthoughTheCallIsCancelled(t *testing.T) {
 func TestKeyIsReleasedIfTheFunctionWasNotCalled(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, g)
 		ctx, cancel := context.WithCancel(t.Context())
-		store.claims = append(store.claims, func(_ context.Context, do func() error) error {
+		store.ClaimHooks = append(store.ClaimHooks, func(_ context.Context, do func() error) error {
 			cancel()
 			return do()
 		})
@@ -161,9 +162,9 @@ func TestKeyIsReleasedIfTheFunctionWasNotCalled(t *testing.T) {
 func TestFunctionRunsOnceAlthoughTheReplyToTheClaimIsLost(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, g)
-		store.claims = append(store.claims, loses)
+		store.ClaimHooks = append(store.ClaimHooks, spy.Loses)
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
 		if err != nil || res.Attempt != 1 || pay.runs.Load() != 1 {
 			t.Fatalf("%v: %+v, %v, %d runs", g, res, err, pay.runs.Load())
@@ -175,10 +176,10 @@ func TestKeyIsReleasedIfNoReplyToTheClaimArrives(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-			for last, hooks := range map[error][]hook{errCut: {loses, loses, loses}, driver.ErrBusy: {loses, busyNow}} {
-				store, pay := newSpy(t), new(charge)
+			for last, hooks := range map[error][]spy.Hook{spy.ErrCut: {spy.Loses, spy.Loses, spy.Loses}, driver.ErrBusy: {spy.Loses, busyNow}} {
+				store, pay := spy.New(t), new(charge)
 				op := operationOn(t, store, g)
-				store.claims = hooks
+				store.ClaimHooks = hooks
 				_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
 				if wantError(t, err, idem.ErrStore); !errors.Is(err, last) || pay.runs.Load() != 0 {
 					t.Fatalf("%v: %v, %d runs", g, err, pay.runs.Load())
@@ -194,7 +195,7 @@ func TestKeyIsReleasedIfNoReplyToTheClaimArrives(t *testing.T) {
 func TestFunctionRunsAlthoughTheObserverPanics(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 			if n.Kind == idem.NoticeTakeover {
 				panic("observer")
@@ -239,7 +240,7 @@ func TestCallWithTheKeyOfItsOwnRunIsRefused(t *testing.T) {
 func TestCallsLeaveNoGoroutine(t *testing.T) { // TestMain also checks this, with goleak
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { // fails if a goroutine is left
-		op := operationOn(t, newSpy(t), idem.AtLeastOnce, idem.WithLeaseTTL(30*time.Millisecond))
+		op := operationOn(t, spy.New(t), idem.AtLeastOnce, idem.WithLeaseTTL(30*time.Millisecond))
 		for i := range 1000 {
 			key := string(rune('a' + i%26))
 			func() {

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -44,7 +45,7 @@ func TestFrozenRunOfLaterLeavesNothingAboutACallThatHasEnded(t *testing.T) {
 			t.Run(name+"/"+note, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					store, wake := newSpy(t), make(chan struct{})
+					store, wake := spy.New(t), make(chan struct{})
 					later := func(fn func(context.Context, string) error) (*idem.Operation, func(context.Context, string) error) {
 						op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithDeadLetterInput())
 						mail, err := idem.Later(op, "mail", func(string) (string, error) { return "k", nil }, fn)
@@ -53,7 +54,7 @@ func TestFrozenRunOfLaterLeavesNothingAboutACallThatHasEnded(t *testing.T) {
 					}
 					frozen, mail := later(func(context.Context, string) error { <-wake; return failure })
 					other, _ := later(func(context.Context, string) error { return nil })
-					store.set(&store.renews, fails)
+					store.Set(&store.RenewHook, spy.Fails)
 					testenv.Must(t, mail(t.Context(), address))
 
 					time.Sleep(time.Hour)

@@ -16,6 +16,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -143,7 +144,7 @@ func TestLaterWorksWithoutATransaction(t *testing.T) {
 	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		o := newOutbox(t, stores.Open(t, name))
-		o.failWith(errCut)
+		o.failWith(spy.ErrCut)
 		testenv.Must(t, o.publish(t.Context(), "event"))
 		o.want(t)
 		if record, _, err := o.op.Inspect(t.Context(), "event", idem.WithScope("publish")); record.Attempt != 1 || record.Recorded {

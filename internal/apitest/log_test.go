@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/ratelog"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -85,8 +86,8 @@ func TestUnknownOutcomeIsLoggedWithItsCause(t *testing.T) {
 func TestOutcomeIsNotCalledUnknownIfAnotherRunHasTheKey(t *testing.T) {
 	t.Parallel()
 	for stored, want := range map[error]bool{driver.ErrLost: false, driver.ErrInvalid: true} { // after other errors, the lease expires
-		store := newSpy(t)
-		store.set(&store.completes, func(context.Context, func() error) error { return stored })
+		store := spy.New(t)
+		store.Set(&store.CompleteHook, func(context.Context, func() error) error { return stored })
 		res, _ := idem.ExecuteResult(t.Context(), "order-7", timesOut, idem.On(operationOn(t, store, idem.AtMostOnce)))
 		if res.LeftUnknown != want {
 			t.Errorf("the store answers %v, and LeftUnknown is %v", stored, res.LeftUnknown)
@@ -99,7 +100,7 @@ func TestUnknownOutcomeWithAReconcilerIsLoggedOnceAndSendsNoNotice(t *testing.T)
 	var log testenv.Log
 	var notices []idem.Notice
 	op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices),
-		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, errCut }))
+		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, spy.ErrCut }))
 	for range 2 { // the second call asks the reconciler in vain
 		_, _ = idem.Execute(t.Context(), "order-7", timesOut, idem.On(op))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -26,13 +27,13 @@ func kindsOf(call func(idem.ExecuteOption)) []idem.NoticeKind {
 func TestObserverGetsANoticeOfEachEvent(t *testing.T) {
 	t.Parallel()
 	lost := func(context.Context, func() error) error { return driver.ErrLost }
-	for want, call := range map[idem.NoticeKind]func(t *testing.T, store *spy, opt idem.ExecuteOption){
-		idem.NoticeWaiting: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+	for want, call := range map[idem.NoticeKind]func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption){
+		idem.NoticeWaiting: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
 			busy(t, store, idem.AtLeastOnce, time.Second, nil)
 			_ = idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.AtLeastOnce)), idem.WithWait(time.Minute), opt)
 		},
-		idem.NoticeTakeover: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+		idem.NoticeTakeover: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
 			dead := driver.ClaimParams{
 				Key: driver.Key{Scope: "payments", ID: "pay-42"}, Token: driver.Token{1}, Lease: time.Second,
@@ -44,32 +45,32 @@ func TestObserverGetsANoticeOfEachEvent(t *testing.T) {
 			time.Sleep(2 * time.Second)
 			_ = idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.AtLeastOnce)), opt)
 		},
-		idem.NoticeLeaseLost: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+		idem.NoticeLeaseLost: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
-			store.set(&store.renews, lost)
+			store.Set(&store.RenewHook, lost)
 			_ = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error { <-ctx.Done(); return nil },
 				idem.On(operationOn(t, store, idem.AtLeastOnce)), opt)
 		},
-		idem.NoticeNotRecorded: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+		idem.NoticeNotRecorded: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
-			store.set(&store.completes, lost)
+			store.Set(&store.CompleteHook, lost)
 			_ = idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.AtLeastOnce)), opt)
 		},
-		idem.NoticeFailedOpen: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+		idem.NoticeFailedOpen: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
-			store.claims = []hook{fails, fails, fails}
+			store.ClaimHooks = []spy.Hook{spy.Fails, spy.Fails, spy.Fails}
 			_ = idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.AtLeastOnce)), idem.WithFailOpen(), opt)
 		},
-		idem.NoticeRetry: func(t *testing.T, store *spy, opt idem.ExecuteOption) {
+		idem.NoticeRetry: func(t *testing.T, store *spy.Driver, opt idem.ExecuteOption) {
 			t.Helper()
-			store.claims = []hook{loses}
+			store.ClaimHooks = []spy.Hook{spy.Loses}
 			_ = idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.AtLeastOnce)), opt)
 		},
 	} {
 		t.Run(want.String(), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := newSpy(t)
+				store := spy.New(t)
 				if kinds := kindsOf(func(opt idem.ExecuteOption) { call(t, store, opt) }); !slices.Contains(kinds, want) {
 					t.Errorf("the observer got the notices %v", kinds)
 				}

@@ -14,15 +14,16 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestOutcomeIsStoredWhenTheStoreAnswersAgain(t *testing.T) {
 	t.Parallel()
-	for name, failing := range map[string]hook{"not taken": fails, "reply lost": loses} {
+	for name, failing := range map[string]spy.Hook{"not taken": spy.Fails, "reply lost": spy.Loses} {
 		synctest.Test(t, func(t *testing.T) {
-			store, pay := newSpy(t), new(charge)
+			store, pay := spy.New(t), new(charge)
 			down := 3
-			store.set(&store.completes, func(ctx context.Context, do func() error) error {
+			store.Set(&store.CompleteHook, func(ctx context.Context, do func() error) error {
 				if down--; down >= 0 {
 					return failing(ctx, do)
 				}
@@ -43,8 +44,8 @@ func TestOutcomeIsStoredWhenTheStoreAnswersAgain(t *testing.T) {
 func TestCallerGetsTheResultAlthoughItCannotBeStored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
-		store.set(&store.completes, fails)
+		store, pay := spy.New(t), new(charge)
+		store.Set(&store.CompleteHook, spy.Fails)
 		var log bytes.Buffer
 		var notices []idem.NoticeKind
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(10*time.Second),
@@ -67,8 +68,8 @@ func TestCallerGetsTheResultAlthoughItCannotBeStored(t *testing.T) {
 func TestOwnerThatHasLostItsLeaseCannotOverwriteTheNewOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
-		store.set(&store.renews, fails)
+		store, pay := spy.New(t), new(charge)
+		store.Set(&store.RenewHook, spy.Fails)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second))
 		other := operationOn(t, store, idem.AtLeastOnce)
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", func(ctx context.Context) (receipt, error) {
@@ -91,17 +92,17 @@ func TestResultThatIsTooLargeIsOmitted(t *testing.T) {
 	t.Parallel()
 	large := strings.Repeat("x", 2000)
 	tooLarge := func(ctx context.Context, do func() error) error { return driver.ErrTooLarge }
-	for name, set := range map[string]func(*spy) []idem.OperationOption{
-		"option": func(*spy) []idem.OperationOption { return []idem.OperationOption{idem.WithMaxResultSize(1000)} },
-		"backend": func(s *spy) []idem.OperationOption {
-			s.set(&s.completes, func(ctx context.Context, do func() error) error {
-				s.set(&s.completes, nil)
+	for name, set := range map[string]func(*spy.Driver) []idem.OperationOption{
+		"option": func(*spy.Driver) []idem.OperationOption { return []idem.OperationOption{idem.WithMaxResultSize(1000)} },
+		"backend": func(s *spy.Driver) []idem.OperationOption {
+			s.Set(&s.CompleteHook, func(ctx context.Context, do func() error) error {
+				s.Set(&s.CompleteHook, nil)
 				return tooLarge(ctx, do)
 			})
 			return nil
 		},
 	} {
-		store := newSpy(t)
+		store := spy.New(t)
 		op := operationOn(t, store, idem.AtLeastOnce, set(store)...)
 		runs := 0
 		call := func() (string, error) {
@@ -119,14 +120,14 @@ func TestResultThatIsTooLargeIsOmitted(t *testing.T) {
 
 // damaged is a store that returns outcomes with one wrong byte.
 type damaged struct {
-	*spy
+	*spy.Driver
 
 	at   int // the position of the wrong byte
 	size int // the length of the last outcome
 }
 
 func (d *damaged) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	res, err := d.spy.Claim(ctx, p)
+	res, err := d.Driver.Claim(ctx, p)
 	if d.size = len(res.Outcome); d.at < d.size {
 		res.Outcome = bytes.Clone(res.Outcome)
 		res.Outcome[d.at] ^= 0x03
@@ -136,7 +137,7 @@ func (d *damaged) Claim(ctx context.Context, p driver.ClaimParams) (driver.Claim
 
 func TestFunctionDoesNotRunAgainIfItsOutcomeIsDamaged(t *testing.T) {
 	t.Parallel()
-	store, pay := &damaged{spy: newSpy(t), at: 1 << 20}, new(charge)
+	store, pay := &damaged{Driver: spy.New(t), at: 1 << 20}, new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce)
 	for range 2 {
 		if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil {
@@ -225,9 +226,9 @@ func TestAttemptCannotBeChangedAfterTheFunctionHasReturned(t *testing.T) {
 func TestFailOpenDoesNotStoreTheOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen())
-		store.claims = append(store.claims, fails, fails, fails)
+		store.ClaimHooks = append(store.ClaimHooks, spy.Fails, spy.Fails, spy.Fails)
 		for i, recorded := range []bool{false, true, true} {
 			res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
 			if err != nil || res.Recorded != recorded {

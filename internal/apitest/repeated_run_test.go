@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -36,7 +37,7 @@ func TestReconcilerDeclaresNothingAboutTheKey(t *testing.T) {
 			err   error
 			want  driver.State
 		}{
-			"an error":  {err: errCut, want: driver.StateUncertain},
+			"an error":  {err: spy.ErrCut, want: driver.StateUncertain},
 			"a success": {found: idem.Succeeded(nil), want: driver.StateCompleted},
 			"not run":   {found: idem.NotRun(), want: driver.StateCompleted},
 		} {
@@ -216,15 +217,15 @@ func TestRetryContinuesACallThatResumeLeavesAlone(t *testing.T) {
 }
 
 // cannotPostpone is a store whose connection breaks at each Postpone.
-type cannotPostpone struct{ *spy }
+type cannotPostpone struct{ *spy.Driver }
 
 func (cannotPostpone) Postpone(context.Context, driver.PostponeParams) (driver.PostponeResult, error) {
-	return driver.PostponeResult{}, errCut
+	return driver.PostponeResult{}, spy.ErrCut
 }
 
 func TestCallerGetsNoFailureWhileResumeMayStillPay(t *testing.T) {
 	t.Parallel()
-	_, err := failInDoubt(t, operationOn(t, cannotPostpone{newSpy(t)}, idem.AtLeastOnce))
+	_, err := failInDoubt(t, operationOn(t, cannotPostpone{spy.New(t)}, idem.AtLeastOnce))
 	if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Retryable() || errors.Is(err, errDeclined) {
 		t.Errorf("got %v, want a retryable error that is not the failure", err)
 	}

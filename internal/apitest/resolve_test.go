@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // newUnknown returns an AtMostOnce operation in which the outcome of pay-42 is
@@ -98,7 +99,7 @@ func resolveTwice(t *testing.T, op *idem.Operation) error {
 func TestForgetDeletesARecordUnlessACallIsRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtLeastOnce)
 		busy(t, store, idem.AtLeastOnce, time.Second, nil)
 		wantError(t, op.Forget(t.Context(), "pay-42"), idem.ErrInProgress)
@@ -128,8 +129,8 @@ func TestRunningKeyCanNeitherBeResolvedNorForgotten(t *testing.T) {
 func TestResolvedOutcomeStaysAlthoughTheOldOwnerIsStillAlive(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
-		store.set(&store.renews, fails)
+		store := spy.New(t)
+		store.Set(&store.RenewHook, spy.Fails)
 		op := operationOn(t, store, idem.AtMostOnce, idem.WithLeaseTTL(time.Second))
 		found := receipt{Amount: 500}
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", func(context.Context) (receipt, error) {

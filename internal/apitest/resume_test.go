@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -153,8 +154,8 @@ func TestTenDeathsEndResumingUnderEachGuarantee(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		synctest.Test(t, func(t *testing.T) {
-			store := newSpy(t)
-			store.set(&store.completes, func(context.Context, func() error) error { return driver.ErrLost })
+			store := spy.New(t)
+			store.Set(&store.CompleteHook, func(context.Context, func() error) error { return driver.ErrLost })
 			op := operationOn(t, store, g, neverRan, idem.WithLeaseTTL(time.Second))
 			var runs atomic.Int64
 			pay, err := idem.Wrap(op, "checkout", cartID, func(context.Context, cart) (int64, error) { return runs.Add(1), nil }, idem.Resumable())
@@ -175,7 +176,7 @@ func TestAskingInVainIsNoAttemptAndSlowsDown(t *testing.T) {
 		var asked atomic.Int64
 		op := stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
 			asked.Add(1)
-			return idem.Outcome{}, errCut
+			return idem.Outcome{}, spy.ErrCut
 		}))
 		new(checkout).halfDone(t, op, idem.Resumable())
 

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -128,11 +129,11 @@ func TestFailureInsideAStepIsRememberedToo(t *testing.T) {
 
 func TestNoStepBeginsBeforeTheFailureIsStored(t *testing.T) {
 	t.Parallel()
-	store, j := newSpy(t), new(stepLog)
+	store, j := spy.New(t), new(stepLog)
 	op := operationOn(t, store, idem.AtLeastOnce, namesDeclined)
 	err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 		_ = j.step(ctx, "ship", errDeclined)
-		store.set(&store.completes, func(context.Context, func() error) error { return driver.ErrLost })
+		store.Set(&store.CompleteHook, func(context.Context, func() error) error { return driver.ErrLost })
 		return j.step(ctx, "refund", nil)
 	}, idem.On(op))
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -26,7 +27,7 @@ var fallbackCases = map[string]struct {
 		return idem.Do(ctx, "card", failsWith(context.DeadlineExceeded), idem.On(cards), idem.WithUniqueKeys())
 	}},
 	"a nested call succeeds": {mayHaveEffect: true, fallBack: func(ctx context.Context, cards *idem.Operation) error {
-		return errors.Join(idem.Do(ctx, "card", failsWith(nil), idem.On(cards), idem.WithUniqueKeys()), errCut)
+		return errors.Join(idem.Do(ctx, "card", failsWith(nil), idem.On(cards), idem.WithUniqueKeys()), spy.ErrCut)
 	}},
 	"a step is declined": {fallBack: func(ctx context.Context, _ *idem.Operation) error {
 		return idem.Transient(sagaStep(ctx, "card", failsWith(errDeclined)))
@@ -39,7 +40,7 @@ var fallbackCases = map[string]struct {
 	"a step has no effect": {fallBack: func(ctx context.Context, _ *idem.Operation) error {
 		return sagaStep(ctx, "card", func(ctx context.Context) error {
 			run, _ := idem.FromContext(ctx)
-			return errors.Join(errCut, run.NoEffect())
+			return errors.Join(spy.ErrCut, run.NoEffect())
 		})
 	}},
 }

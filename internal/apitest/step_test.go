@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -76,7 +77,7 @@ func TestFinishedStepsRunAgainOnlyAfterTheOutcomeHasExpired(t *testing.T) {
 func TestRunAfterACrashContinuesAfterTheLastFinishedStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
+		store := spy.New(t)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second))
 		// The process dies in the third step: from then on, its requests fail.
 		dying, over := make(chan struct{}), make(chan struct{})
@@ -88,9 +89,9 @@ func TestRunAfterACrashContinuesAfterTheLastFinishedStep(t *testing.T) {
 				_, _ = idem.Step(ctx, "step 0", func(context.Context) (int, error) { return int(j.steps[0].Add(1)) * 10, nil })
 				_, _ = idem.Step(ctx, "step 1", func(context.Context) (int, error) { return int(j.steps[1].Add(1)) * 10, nil })
 				_, _ = idem.Step(ctx, "step 2", func(context.Context) (int, error) {
-					store.set(&store.renews, fails)
-					store.set(&store.completes, fails)
-					store.set(&store.releases, fails)
+					store.Set(&store.RenewHook, spy.Fails)
+					store.Set(&store.CompleteHook, spy.Fails)
+					store.Set(&store.ReleaseHook, spy.Fails)
 					close(dying)
 					<-ctx.Done()
 					return 0, ctx.Err()
@@ -100,9 +101,9 @@ func TestRunAfterACrashContinuesAfterTheLastFinishedStep(t *testing.T) {
 		}()
 		<-dying
 		<-over
-		store.set(&store.renews, nil)
-		store.set(&store.completes, nil)
-		store.set(&store.releases, nil)
+		store.Set(&store.RenewHook, nil)
+		store.Set(&store.CompleteHook, nil)
+		store.Set(&store.ReleaseHook, nil)
 		time.Sleep(time.Second)
 		res, err := idem.ExecuteResult(t.Context(), "trip", j.run, idem.On(op))
 		if err != nil || res.Attempt != 2 || j.counts() != [3]int64{1, 1, 1} {
@@ -113,16 +114,16 @@ func TestRunAfterACrashContinuesAfterTheLastFinishedStep(t *testing.T) {
 
 func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 	t.Parallel()
-	fail := func(_ *spy, _ context.Context) error { return context.DeadlineExceeded }
-	die := func(s *spy, _ context.Context) error {
+	fail := func(_ *spy.Driver, _ context.Context) error { return context.DeadlineExceeded }
+	die := func(s *spy.Driver, _ context.Context) error {
 		lost := func(context.Context, func() error) error { return driver.ErrLost }
-		s.set(&s.completes, lost)
-		s.set(&s.releases, lost)
+		s.Set(&s.CompleteHook, lost)
+		s.Set(&s.ReleaseHook, lost)
 		return context.DeadlineExceeded
 	}
 	for name, row := range map[string]struct {
 		guarantee idem.Guarantee
-		end       func(*spy, context.Context) error
+		end       func(*spy.Driver, context.Context) error
 	}{
 		"AtLeastOnce, function fails": {idem.AtLeastOnce, fail},
 		"AtLeastOnce, process dies":   {idem.AtLeastOnce, die},
@@ -132,7 +133,7 @@ func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store, charges := newSpy(t), 0
+				store, charges := spy.New(t), 0
 				op := operationOn(t, store, row.guarantee, idem.WithRetention(time.Minute))
 				for range 10 {
 					err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
@@ -142,8 +143,8 @@ func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 					if !errors.Is(err, context.DeadlineExceeded) {
 						t.Fatal(err)
 					}
-					store.set(&store.completes, nil)
-					store.set(&store.releases, nil)
+					store.Set(&store.CompleteHook, nil)
+					store.Set(&store.ReleaseHook, nil)
 					time.Sleep(12 * time.Hour)
 					if row.guarantee == idem.AtMostOnce {
 						testenv.Must(t, op.Resolve(t.Context(), "order-7", idem.NotRun()))
@@ -305,7 +306,7 @@ func TestFailedStepCanBeTriedAgainInTheSameRun(t *testing.T) {
 				n, err = idem.Step(ctx, "charge", func(ctx context.Context) (int, error) {
 					_, err := idem.Step(ctx, "inner", func(context.Context) (int, error) { inner++; return 0, nil })
 					if tries++; tries < 3 {
-						err = errors.Join(err, errCut)
+						err = errors.Join(err, spy.ErrCut)
 					}
 					return tries, err
 				})
@@ -333,9 +334,9 @@ func TestStepIsRefusedWhileItRuns(t *testing.T) {
 						t.Error("the step runs twice at the same time")
 					}
 				}
-				return 0, errCut
+				return 0, spy.ErrCut
 			})
-			if !errors.Is(err, errCut) {
+			if !errors.Is(err, spy.ErrCut) {
 				return err
 			}
 		}
@@ -387,9 +388,9 @@ func TestStepsUnderExactlyOnceRunEachTime(t *testing.T) {
 
 func TestStepWhoseResultCannotBeStoredDoesNotRunAgain(t *testing.T) {
 	t.Parallel()
-	narrow := newSpy(t)
-	narrow.completes = func(_ context.Context, do func() error) error {
-		if narrow.completed.Load() == 1 {
+	narrow := spy.New(t)
+	narrow.CompleteHook = func(_ context.Context, do func() error) error {
+		if narrow.Completions.Load() == 1 {
 			return driver.ErrTooLarge
 		}
 		return do()
@@ -409,12 +410,12 @@ func TestStepWhoseResultCannotBeStoredDoesNotRunAgain(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				return idem.Transient(errCut)
+				return idem.Transient(spy.ErrCut)
 			}, idem.On(op))
 		}
 
-		if err := call(); !errors.Is(err, errCut) {
-			t.Errorf("limit %s: the first call returned %v, want %v", limit, err, errCut)
+		if err := call(); !errors.Is(err, spy.ErrCut) {
+			t.Errorf("limit %s: the first call returned %v, want %v", limit, err, spy.ErrCut)
 		}
 		if e := idemError(t, call(), idem.ErrOutcomeUnknown); !e.Final || runs != 1 {
 			t.Errorf("limit %s: got %v after %d runs of the step, want a final error after one", limit, e, runs)

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -29,7 +30,7 @@ type bookkeeper struct {
 
 func newBookkeeper(t *testing.T) *bookkeeper {
 	t.Helper()
-	l := &bookkeeper{inMemoryTransactions: inMemoryTransactions{newSpy(t)}}
+	l := &bookkeeper{inMemoryTransactions: inMemoryTransactions{spy.New(t)}}
 	l.op = stores.Operation(t, "ledger", l, idem.ExactlyOnce)
 	return l
 }
@@ -191,9 +192,9 @@ func TestBookingBelongsToItsRequest(t *testing.T) {
 func TestFrozenRunDoesNotBookAfterItsBookingHasExpired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, store := newBookkeeper(t), newSpy(t)
+		l, store := newBookkeeper(t), spy.New(t)
 		wake := make(chan struct{})
-		store.set(&store.renews, fails)
+		store.Set(&store.RenewHook, spy.Fails)
 		freeze := idem.WithObserver(idem.Observer{Begin: func(context.Context, idem.Info) context.Context { <-wake; return nil }})
 		frozenLedger := stores.Operation(t, "ledger", l, idem.ExactlyOnce, freeze)
 		frozen := resumable(t, operationOn(t, store, idem.AtLeastOnce), func(ctx context.Context) error {
@@ -211,11 +212,11 @@ func TestFrozenRunDoesNotBookAfterItsBookingHasExpired(t *testing.T) {
 }
 
 // earlierRelease stores steps as the releases did that let the record of an interrupted step expire.
-type earlierRelease struct{ *spy }
+type earlierRelease struct{ *spy.Driver }
 
 func (s earlierRelease) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	p.Owner = "worker 3 (step)" // a program may choose any text
-	return s.spy.Claim(ctx, p)
+	return s.Driver.Claim(ctx, p)
 }
 
 func TestStepThatAnEarlierReleaseMayHaveBegunIsRefusedOnlyWhenItIsOld(t *testing.T) {
@@ -232,7 +233,7 @@ func TestStepThatAnEarlierReleaseMayHaveBegunIsRefusedOnlyWhenItIsOld(t *testing
 	} {
 		t.Log(name)
 		synctest.Test(t, func(t *testing.T) {
-			l, store, fails := newBookkeeper(t), newSpy(t), true
+			l, store, fails := newBookkeeper(t), spy.New(t), true
 			_ = resumable(t, operationOn(t, earlierRelease{store}, idem.AtLeastOnce), l.thenBook(&fails))(t.Context())
 
 			time.Sleep(row.pause)
@@ -300,7 +301,7 @@ func TestStepInATransactionOfTheProgramSurvivesTheRollbackOfItsRun(t *testing.T)
 func TestBookingWithoutProtectionIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, store, hazards := newBookkeeper(t), newSpy(t), 0
+		l, store, hazards := newBookkeeper(t), spy.New(t), 0
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen(), idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 			if n.Kind == idem.NoticeHazard && strings.Contains(n.Err.Error(), "WithFailOpen") {
 				hazards++
@@ -309,7 +310,7 @@ func TestBookingWithoutProtectionIsReported(t *testing.T) {
 		testenv.Must(t, idem.Do(t.Context(), "protected", l.book, idem.On(op)))
 		before := hazards
 
-		store.claims = []hook{func(context.Context, func() error) error { return driver.ErrBusy }}
+		store.ClaimHooks = []spy.Hook{func(context.Context, func() error) error { return driver.ErrBusy }}
 		testenv.Must(t, idem.Do(t.Context(), "unprotected", l.book, idem.On(op)))
 		if before != 0 || hazards != 1 {
 			t.Errorf("got %d hazards with protection and %d in all, want 0 and 1", before, hazards)
@@ -328,7 +329,7 @@ func TestKeysThatStepOnPassesOnAreTheSameInEachRunOfATransaction(t *testing.T) {
 	}
 
 	var runs [][]string
-	for _, failure := range []error{errCut, nil} {
+	for _, failure := range []error{spy.ErrCut, nil} {
 		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 			keys, err := idem.StepOn(ctx, ledger, "outer", func(ctx context.Context) ([]string, error) {
 				keys, err := idem.StepOn(ctx, ledger, "inner", func(ctx context.Context) ([]string, error) { return passOn(ctx), nil })

@@ -11,12 +11,13 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // losesSteps is a store that does not record steps while lossy is set, as if the process had died before that.
 type losesSteps struct {
-	*spy
+	*spy.Driver
 
 	lossy bool
 	keep  time.Duration // how long the store would keep the last claim after its lease
@@ -24,7 +25,7 @@ type losesSteps struct {
 
 func (s *losesSteps) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	s.keep = p.Retention
-	return s.spy.Claim(ctx, p)
+	return s.Driver.Claim(ctx, p)
 }
 
 func (s *losesSteps) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
@@ -32,14 +33,14 @@ func (s *losesSteps) Complete(ctx context.Context, p driver.CompleteParams) (dri
 		_, err := s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: s.keep})
 		return driver.CompleteResult{}, errors.Join(err, driver.ErrLost)
 	}
-	return s.spy.Complete(ctx, p)
+	return s.Driver.Complete(ctx, p)
 }
 
 func TestBookingIsNotRepeatedIfItsStepWasNotRecorded(t *testing.T) {
 	t.Parallel()
 	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		payments := operationOn(t, &losesSteps{spy: newSpy(t), lossy: true}, idem.AtLeastOnce)
+		payments := operationOn(t, &losesSteps{Driver: spy.New(t), lossy: true}, idem.AtLeastOnce)
 		bookings, runs := stores.Operation(t, "bookings", stores.Open(t, name), idem.ExactlyOnce), 0
 		testenv.Must(t, twice(t, payments, func(ctx context.Context, _ bool) error {
 			for i, step := range []string{"reserve", "book"} {
@@ -54,10 +55,10 @@ func TestBookingIsNotRepeatedIfItsStepWasNotRecorded(t *testing.T) {
 }
 
 // inMemoryTransactions gives the memory store, which follows the clock of package synctest, transactions that hold one record.
-type inMemoryTransactions struct{ *spy }
+type inMemoryTransactions struct{ *spy.Driver }
 
 func (s inMemoryTransactions) Capabilities() driver.Capabilities {
-	caps := s.spy.Capabilities()
+	caps := s.Driver.Capabilities()
 	caps.Guarantees = driver.GuaranteeSet(idem.ExactlyOnce)
 	return caps
 }
@@ -80,8 +81,8 @@ func TestBookingIsNeverRepeatedHoweverLongItsKeyRuns(t *testing.T) {
 	t.Parallel()
 	for _, lossy := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			payments := operationOn(t, &losesSteps{spy: newSpy(t), lossy: lossy}, idem.AtLeastOnce)
-			bookings, runs := stores.Operation(t, "bookings", inMemoryTransactions{newSpy(t)}, idem.ExactlyOnce), 0
+			payments := operationOn(t, &losesSteps{Driver: spy.New(t), lossy: lossy}, idem.AtLeastOnce)
+			bookings, runs := stores.Operation(t, "bookings", inMemoryTransactions{spy.New(t)}, idem.ExactlyOnce), 0
 			var err error
 			for range 10 {
 				err = idem.Do(t.Context(), "k", func(ctx context.Context) error {

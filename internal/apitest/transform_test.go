@@ -14,6 +14,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -147,7 +148,7 @@ func TestEncryptedOutcomeCannotBeCopiedToAnotherKey(t *testing.T) {
 type broken struct{ codec.Transform }
 
 func (broken) Name() string                                { return "broken" }
-func (broken) Seal([]byte, []byte, []byte) ([]byte, error) { return nil, errCut }
+func (broken) Seal([]byte, []byte, []byte) ([]byte, error) { return nil, spy.ErrCut }
 
 func TestOutcomeThatCannotBeEncryptedIsNotStored(t *testing.T) {
 	t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -296,7 +297,7 @@ type repeatingLister struct {
 func (l *repeatingLister) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
 	l.pagesLeft--
 	if l.pagesLeft < 0 {
-		return driver.ListResult{}, errCut
+		return driver.ListResult{}, spy.ErrCut
 	}
 	store, _ := driver.As[driver.Lister](l.Driver)
 	page, err := store.List(ctx, driver.ListParams{State: p.State, After: p.After, Limit: 1})

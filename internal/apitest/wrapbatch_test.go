@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -43,7 +44,7 @@ func TestInputsOfABatchAreHandledConcurrently(t *testing.T) {
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		synctest.Test(t, func(t *testing.T) {
 			var runs atomic.Int64
-			run := wrapBatch(t, newSpy(t), g, func(ctx context.Context, i int) (int, error) {
+			run := wrapBatch(t, spy.New(t), g, func(ctx context.Context, i int) (int, error) {
 				runs.Add(1)
 				if a, ok := idem.FromContext(ctx); !ok || a.Key() != strconv.Itoa(i) {
 					t.Error("FromContext does not return the run of the key")
@@ -81,7 +82,7 @@ func TestExactlyOnceInputsOfABatchAreHandledInOrder(t *testing.T) {
 
 func TestEmptyBatchReturnsNothing(t *testing.T) {
 	t.Parallel()
-	run := wrapBatch(t, newSpy(t), idem.AtLeastOnce, func(_ context.Context, i int) (int, error) { return i, nil })
+	run := wrapBatch(t, spy.New(t), idem.AtLeastOnce, func(_ context.Context, i int) (int, error) { return i, nil })
 	if outs, errs := run(t.Context(), nil); len(outs) != 0 || len(errs) != 0 {
 		t.Error(outs, errs)
 	}
@@ -89,7 +90,7 @@ func TestEmptyBatchReturnsNothing(t *testing.T) {
 
 func TestEachInputOfABatchHasItsOwnOutcome(t *testing.T) {
 	t.Parallel()
-	op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "orders", spy.New(t), idem.AtLeastOnce)
 	type order struct {
 		ID    string
 		Cents int
@@ -131,7 +132,7 @@ var errTest = errors.New("test")
 func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce, idem.WithWait(time.Hour))
+		op := stores.Operation(t, "orders", spy.New(t), idem.AtLeastOnce, idem.WithWait(time.Hour))
 		leave := make(chan struct{})
 		held := make(chan error, 1)
 		go func() {
@@ -157,7 +158,7 @@ func TestInputThatWaitsDoesNotBlockTheRestOfTheBatch(t *testing.T) {
 func TestSlowInputDoesNotDelayTheOutcomesOfOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
+		op := stores.Operation(t, "orders", spy.New(t), idem.AtLeastOnce)
 		run, err := idem.WrapBatch(op, "charge", intKey, func(_ context.Context, i int) (int, error) {
 			if i == 5 {
 				time.Sleep(time.Minute) // longer than the lease
@@ -182,7 +183,7 @@ func TestSlowInputDoesNotDelayTheOutcomesOfOthers(t *testing.T) {
 
 func TestPanicInABatchContinuesAfterTheOtherInputs(t *testing.T) {
 	t.Parallel()
-	d := newSpy(t)
+	d := spy.New(t)
 	var ends atomic.Int64
 	breaks := true
 	run := wrapBatch(t, d, idem.AtLeastOnce, func(_ context.Context, i int) (int, error) {
@@ -208,7 +209,7 @@ func TestPanicInABatchContinuesAfterTheOtherInputs(t *testing.T) {
 
 func TestGoexitInABatchEndsTheCaller(t *testing.T) {
 	t.Parallel()
-	run := wrapBatch(t, newSpy(t), idem.AtLeastOnce, func(_ context.Context, i int) (int, error) {
+	run := wrapBatch(t, spy.New(t), idem.AtLeastOnce, func(_ context.Context, i int) (int, error) {
 		if i == 5 {
 			runtime.Goexit()
 		}
@@ -230,7 +231,7 @@ func TestBatchDoesNotRunIfItsContextHasEnded(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	run := wrapBatch(t, newSpy(t), idem.AtLeastOnce, func(context.Context, int) (int, error) { t.Error("the function ran"); return 0, nil })
+	run := wrapBatch(t, spy.New(t), idem.AtLeastOnce, func(context.Context, int) (int, error) { t.Error("the function ran"); return 0, nil })
 	_, errs := run(ctx, numbers(20))
 	for _, err := range errs {
 		if !errors.Is(err, context.Canceled) {
@@ -241,7 +242,7 @@ func TestBatchDoesNotRunIfItsContextHasEnded(t *testing.T) {
 
 func TestWrongBatchIsRefused(t *testing.T) {
 	t.Parallel()
-	op := stores.Operation(t, "orders", newSpy(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "orders", spy.New(t), idem.AtLeastOnce)
 	fn := func(_ context.Context, i int) (int, error) { return i, nil }
 	for says, err := range map[string]error{
 		"the operation is nil":    onlyErr(idem.WrapBatch(nil, "charge", intKey, fn)),

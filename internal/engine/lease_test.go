@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -11,13 +11,13 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestLeaseIsRenewedWhileTheFunctionRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
+		store := spy.New(t)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(300*time.Millisecond))
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", func(ctx context.Context) (int, error) {
 			time.Sleep(10 * time.Second)
@@ -26,7 +26,7 @@ func TestLeaseIsRenewedWhileTheFunctionRuns(t *testing.T) {
 		if err != nil || !res.Recorded {
 			t.Fatalf("%+v, %v", res, err)
 		}
-		if n := store.renewed.Load(); n < 99 || n > 101 { // one every 100 ms
+		if n := store.Renewals.Load(); n < 99 || n > 101 { // one every 100 ms
 			t.Fatalf("%d renewals in 10 s with a lease of 300 ms", n)
 		}
 	})
@@ -35,12 +35,12 @@ func TestLeaseIsRenewedWhileTheFunctionRuns(t *testing.T) {
 func TestFunctionIsCancelledBeforeItsLeaseExpires(t *testing.T) {
 	t.Parallel()
 	hang := func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() }
-	for name, renews := range map[string]func(context.Context, func() error) error{"fails": fails, "hangs": hang} {
+	for name, renews := range map[string]func(context.Context, func() error) error{"fails": spy.Fails, "hangs": hang} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := newSpy(t)
-				store.set(&store.renews, renews)
+				store := spy.New(t)
+				store.Set(&store.RenewHook, renews)
 				op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second))
 				start := time.Now()
 				err := idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
@@ -81,8 +81,8 @@ func TestContextNeverBlocksWhenARenewalReturnsAtTheLastMoment(t *testing.T) {
 func useContextAtTheLastMoment(t *testing.T, use func(context.Context)) {
 	t.Helper()
 	lastMoment := time.Now().Add(900 * time.Millisecond)
-	store := newSpy(t)
-	store.set(&store.renews, func(_ context.Context, renew func() error) error {
+	store := spy.New(t)
+	store.Set(&store.RenewHook, func(_ context.Context, renew func() error) error {
 		if time.Until(lastMoment) > 200*time.Millisecond {
 			return driver.ErrConflict
 		}
@@ -106,20 +106,20 @@ func TestCallWaitsForTheNoticeOfItsLostLease(t *testing.T) {
 	t.Parallel()
 	lost := func(context.Context, func() error) error { return driver.ErrLost }
 	for name, row := range map[string]struct {
-		renews hook
+		renews spy.Hook
 		notice func()
 	}{
-		"cut":                       {fails, func() {}},
+		"cut":                       {spy.Fails, func() {}},
 		"lost":                      {lost, func() {}},
-		"cut, ends the goroutine":   {fails, runtime.Goexit},
+		"cut, ends the goroutine":   {spy.Fails, runtime.Goexit},
 		"lost, ends the goroutine":  {lost, runtime.Goexit},
 		"hangs till the call's end": {func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() }, func() {}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := newSpy(t)
-				store.set(&store.renews, row.renews)
+				store := spy.New(t)
+				store.Set(&store.RenewHook, row.renews)
 				told := 0 // if the call does not wait for the notice, the race detector reports this variable
 				op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second),
 					idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
@@ -154,8 +154,8 @@ func TestAtMostOnceFunctionIsCancelledBeforeItMayRunElsewhere(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := newSpy(t)
-				store.set(&store.renews, fails)
+				store := spy.New(t)
+				store.Set(&store.RenewHook, spy.Fails)
 				owner := operationOn(t, store, idem.AtMostOnce, row.opt, idem.WithLeaseTTL(30*time.Second))
 				other := operationOn(t, store.Store, idem.AtMostOnce)
 				var running atomic.Bool
@@ -194,15 +194,15 @@ func resolveNotRun(t *testing.T, op *idem.Operation) error {
 // leased lists a store whose leases must be renewed, and one whose leases need
 // no renewal.
 var leased = map[string]func(testing.TB) driver.Driver{
-	"leased":    func(t testing.TB) driver.Driver { t.Helper(); return newSpy(t) },
-	"ephemeral": func(t testing.TB) driver.Driver { t.Helper(); return stores.Memory(t) },
+	"leased":    func(t testing.TB) driver.Driver { t.Helper(); return spy.New(t) },
+	"ephemeral": func(t testing.TB) driver.Driver { t.Helper(); return newMemory(t) },
 }
 
 func TestFunctionThatHangsDoesNotBlockItsKeyForEver(t *testing.T) {
 	t.Parallel()
 	for name, store := range map[string]func() driver.Driver{
-		"ephemeral": func() driver.Driver { return stores.Memory(t) },
-		"other":     func() driver.Driver { return newSpy(t) },
+		"ephemeral": func() driver.Driver { return newMemory(t) },
+		"other":     func() driver.Driver { return spy.New(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -225,8 +225,8 @@ func TestFunctionThatHangsDoesNotBlockItsKeyForEver(t *testing.T) {
 func TestFunctionThatHangsWithoutProtectionDoesNotBlockItsKeyForEver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
-		store.claims = []hook{func(context.Context, func() error) error { return driver.ErrBusy }}
+		store, pay := spy.New(t), new(charge)
+		store.ClaimHooks = []spy.Hook{func(context.Context, func() error) error { return driver.ErrBusy }}
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen(), idem.WithoutCancel())
 		go func() {
 			_ = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }, idem.On(op))
@@ -281,13 +281,13 @@ func TestLeaseIsRenewedBeforeTheFunctionIfTheClaimWasSlow(t *testing.T) {
 			time.Sleep(700 * time.Millisecond)
 			return err
 		}
-		store, pay := newSpy(t), new(charge)
-		store.claims = append(store.claims, slow, slow)
+		store, pay := spy.New(t), new(charge)
+		store.ClaimHooks = append(store.ClaimHooks, slow, slow)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Second))
-		if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil || store.renewed.Load() != 1 {
-			t.Fatalf("%v, %d renewals before the function", err, store.renewed.Load())
+		if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil || store.Renewals.Load() != 1 {
+			t.Fatalf("%v, %d renewals before the function", err, store.Renewals.Load())
 		}
-		store.set(&store.renews, fails)
+		store.Set(&store.RenewHook, spy.Fails)
 		_, err := idem.Execute(t.Context(), "pay-43", pay.run, idem.On(op))
 		if wantError(t, err, idem.ErrStore); pay.runs.Load() != 1 {
 			t.Fatal("the function ran, although its lease could not be renewed")
@@ -334,7 +334,7 @@ func TestFunctionThatFirstChecksItsContextAfterMaxLeaseFindsItCancelled(t *testi
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			op := operationOn(t, stores.Memory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute))
+			op := operationOn(t, newMemory(t), idem.AtLeastOnce, idem.WithMaxLease(time.Minute))
 			err := idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 				time.Sleep(2 * time.Minute)
 				if !cancelled(ctx) {

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // stage is a point at which a store stops answering.
@@ -25,7 +26,7 @@ const (
 // stalled is a store that stops replying at the given stage until release is called. A
 // request returns when its context ends, as with the real drivers.
 type stalled struct {
-	*spy
+	*spy.Driver
 
 	at       stage
 	released chan struct{}
@@ -34,7 +35,7 @@ type stalled struct {
 
 func stalledAt(tb testing.TB, at stage) *stalled {
 	tb.Helper()
-	s := &stalled{spy: newSpy(tb), at: at, released: make(chan struct{})}
+	s := &stalled{Driver: spy.New(tb), at: at, released: make(chan struct{})}
 	wait := func(ctx context.Context) error {
 		select {
 		case <-s.released:
@@ -52,20 +53,20 @@ func stalledAt(tb testing.TB, at stage) *stalled {
 	after := func(ctx context.Context, do func() error) error { return errors.Join(do(), wait(ctx)) }
 	switch at {
 	case beforeClaim:
-		s.claims = []hook{before, before, before, before}
+		s.ClaimHooks = []spy.Hook{before, before, before, before}
 	case afterClaim:
-		s.claims = []hook{after}
+		s.ClaimHooks = []spy.Hook{after}
 	case atTheEnd:
-		s.set(&s.completes, before)
+		s.Set(&s.CompleteHook, before)
 	}
-	s.set(&s.releases, before) // the key cannot be released either
+	s.Set(&s.ReleaseHook, before) // the key cannot be released either
 	return s
 }
 
 func (s *stalled) release() { s.once.Do(func() { close(s.released) }) }
 
 func (s *stalled) Capabilities() driver.Capabilities {
-	caps := s.spy.Capabilities()
+	caps := s.Driver.Capabilities()
 	caps.Guarantees |= driver.GuaranteeSet(driver.ExactlyOnce)
 	return caps
 }

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // asks returns a WithReconcile option whose function counts its calls in n, and
@@ -90,7 +90,7 @@ func TestOutcomeStaysUnknownIfReconcileFails(t *testing.T) {
 func TestOnlyOneCallAtATimeReconciles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		var asked atomic.Int64
 		slow := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
 			asked.Add(1)
@@ -126,8 +126,8 @@ func TestOnlyOneCallAtATimeReconciles(t *testing.T) {
 func TestReconciledOutcomeIsReturnedAlthoughTheLeaseIsLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
-		store.set(&store.renews, fails)
+		store := spy.New(t)
+		store.Set(&store.RenewHook, spy.Fails)
 		op := operationOn(t, store, idem.AtMostOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 			<-ctx.Done()
 			return idem.Succeeded(receipt{Amount: 7}), nil
@@ -145,7 +145,7 @@ func TestReconciledOutcomeIsReturnedAlthoughTheLeaseIsLost(t *testing.T) {
 func TestNextCallReconcilesIfTheProcessOfTheFirstHasDied(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		var asked atomic.Int64
 		op := operationOn(t, store, idem.AtMostOnce, idem.WithLeaseTTL(time.Second), asks(&asked, idem.NotRun(), nil))
 		_, _ = idem.Execute(t.Context(), "pay-42", func(context.Context) (receipt, error) {
@@ -171,19 +171,6 @@ func TestNextCallReconcilesIfTheProcessOfTheFirstHasDied(t *testing.T) {
 	})
 }
 
-func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
-	t.Parallel()
-	opt := asks(new(atomic.Int64), idem.NotRun(), nil)
-	_, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, opt)
-	wantError(t, err, idem.ErrConfig)
-	_, err = idem.NewOperation("p", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(nil))
-	wantError(t, err, idem.ErrConfig)
-	caps := stores.Memory(t).Capabilities()
-	caps.Features = 0
-	_, err = idem.NewOperation("p", &declares{caps: caps}, idem.AtMostOnce, opt)
-	wantError(t, err, idem.ErrConfig)
-}
-
 func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 	t.Parallel()
 	take := func(_ context.Context, do func() error) error { return do() }
@@ -195,21 +182,21 @@ func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		g    idem.Guarantee
-		over func(cancel func()) []hook // hooks for the claim of the key with the unknown outcome, and for its repetitions
+		over func(cancel func()) []spy.Hook // hooks for the claim of the key with the unknown outcome, and for its repetitions
 	}{
-		{"cancelled", idem.AtMostOnce, func(cancel func()) []hook {
-			return []hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
+		{"cancelled", idem.AtMostOnce, func(cancel func()) []spy.Hook {
+			return []spy.Hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
 		}},
-		{"replies lost", idem.AtMostOnce, func(func()) []hook { return []hook{loses, loses, loses} }},
-		{"too slow", idem.AtMostOnce, func(func()) []hook { return []hook{slow, slow} }},
-		{"hold, cancelled", idem.AtLeastOnce, func(cancel func()) []hook {
-			return []hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
+		{"replies lost", idem.AtMostOnce, func(func()) []spy.Hook { return []spy.Hook{spy.Loses, spy.Loses, spy.Loses} }},
+		{"too slow", idem.AtMostOnce, func(func()) []spy.Hook { return []spy.Hook{slow, slow} }},
+		{"hold, cancelled", idem.AtLeastOnce, func(cancel func()) []spy.Hook {
+			return []spy.Hook{func(_ context.Context, do func() error) error { defer cancel(); return do() }}
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store, pay := newSpy(t), new(charge)
+				store, pay := spy.New(t), new(charge)
 				opts := []idem.OperationOption{idem.WithLeaseTTL(3 * time.Second)}
 				if row.g == idem.AtLeastOnce {
 					opts = append(opts, idem.WithFailurePolicy(idem.PolicyHold))
@@ -219,8 +206,8 @@ func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				store.claims = append([]hook{take}, row.over(cancel)...)
-				store.set(&store.renews, fails)
+				store.ClaimHooks = append([]spy.Hook{take}, row.over(cancel)...)
+				store.Set(&store.RenewHook, spy.Fails)
 				var asked atomic.Int64
 				_, err := idem.Execute(ctx, "pay-42", pay.run, idem.On(op), asks(&asked, idem.NotRun(), nil))
 				if wantError(t, err, idem.ErrStore); asked.Load() != 0 {
@@ -238,10 +225,10 @@ func TestOutcomeStaysUnknownIfTheReconcilerCouldNotBegin(t *testing.T) {
 func TestWaitingCallReconcilesIfTheFirstOneCannot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtMostOnce)
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(op))
-		store.claims = append(store.claims, after(100*time.Millisecond))
+		store.ClaimHooks = append(store.ClaimHooks, after(100*time.Millisecond))
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))

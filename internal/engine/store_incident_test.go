@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -160,7 +161,7 @@ func TestIncidentOfAStoreLeavesNoKeyBlocked(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				in := randomIncident(seed)
-				report := in.simulate(t, newSpy(t))
+				report := in.simulate(t, spy.New(t))
 				if err := report.violations(); err != nil {
 					t.Errorf("%v\nincident: %+v\nreport: %+v", err, in, report)
 				}
@@ -183,7 +184,7 @@ func TestSlowStoreBlocksNoKeyHoweverManyCallsAreCancelled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		in := slowerThanItsCallers(125)
-		report := in.simulate(t, newSpy(t))
+		report := in.simulate(t, spy.New(t))
 		if report.FailedCalls <= pendingRevocations || report.Blocked > 0 || report.violations() != nil {
 			t.Errorf("got %+v, want more than %d failed calls and no blocked key", report, pendingRevocations)
 		}
@@ -198,7 +199,7 @@ func TestKeysBeyondTheLimitOfRevocationsAreReported(t *testing.T) {
 			TriesPerKey: 2, Shutdown: 15 * time.Second,
 			Phases: []incidentPhase{{Condition: storeStalled, End: 10 * time.Second}},
 		}
-		report := in.simulate(t, newSpy(t))
+		report := in.simulate(t, spy.New(t))
 		if report.Blocked == 0 || report.violations() != nil {
 			t.Errorf("got %+v, want blocked keys, and a notice for each", report)
 		}
@@ -206,7 +207,7 @@ func TestKeysBeyondTheLimitOfRevocationsAreReported(t *testing.T) {
 }
 
 // forgetfulStore releases a key instead of storing its outcome.
-type forgetfulStore struct{ *spy }
+type forgetfulStore struct{ *spy.Driver }
 
 func (s forgetfulStore) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
 	_, err := s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token})
@@ -215,13 +216,13 @@ func (s forgetfulStore) Complete(ctx context.Context, p driver.CompleteParams) (
 
 func TestEachCheckOfAnIncidentFindsASeededMistake(t *testing.T) {
 	t.Parallel()
-	releasing := func(h hook) func(*spy) driver.Driver {
-		return func(s *spy) driver.Driver {
-			s.set(&s.releases, h)
+	releasing := func(h spy.Hook) func(*spy.Driver) driver.Driver {
+		return func(s *spy.Driver) driver.Driver {
+			s.Set(&s.ReleaseHook, h)
 			return s
 		}
 	}
-	releasingInTurn := func(s *spy) driver.Driver {
+	releasingInTurn := func(s *spy.Driver) driver.Driver {
 		turn := make(chan struct{}, 1)
 		return releasing(func(ctx context.Context, do func() error) error {
 			turn <- struct{}{}
@@ -231,11 +232,11 @@ func TestEachCheckOfAnIncidentFindsASeededMistake(t *testing.T) {
 		})(s)
 	}
 	for name, c := range map[string]struct {
-		mistake func(*spy) driver.Driver
+		mistake func(*spy.Driver) driver.Driver
 		want    error
 	}{
-		"no mistake":                  {func(s *spy) driver.Driver { return s }, nil},
-		"outcomes are not stored":     {func(s *spy) driver.Driver { return forgetfulStore{s} }, errRanTwice},
+		"no mistake":                  {func(s *spy.Driver) driver.Driver { return s }, nil},
+		"outcomes are not stored":     {func(s *spy.Driver) driver.Driver { return forgetfulStore{s} }, errRanTwice},
 		"releases are refused":        {releasing(func(context.Context, func() error) error { return driver.ErrInvalid }), errBlocked},
 		"releases are only confirmed": {releasing(func(context.Context, func() error) error { return nil }), errUnreported},
 		"releases take turns":         {releasingInTurn, errDrainIsSlow},
@@ -244,7 +245,7 @@ func TestEachCheckOfAnIncidentFindsASeededMistake(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				in := slowerThanItsCallers(10)
-				if err := in.simulate(t, c.mistake(newSpy(t))).violations(); !errors.Is(err, c.want) {
+				if err := in.simulate(t, c.mistake(spy.New(t))).violations(); !errors.Is(err, c.want) {
 					t.Errorf("got %v, want %v", err, c.want)
 				}
 			})

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -13,22 +13,23 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/traits"
 	"github.com/idem-go/idem/internal/wait"
 )
 
 // pooled is a store whose client has idle connections that are dead. It closes one when a request on it has timed out.
 type pooled struct {
-	*spy
+	*spy.Driver
 
 	dead atomic.Int64
 }
 
 func newPooled(t *testing.T) *pooled {
 	t.Helper()
-	p := &pooled{spy: newSpy(t)}
-	p.set(&p.renews, p.send)
-	p.set(&p.completes, p.send)
+	p := &pooled{Driver: spy.New(t)}
+	p.Set(&p.RenewHook, p.send)
+	p.Set(&p.CompleteHook, p.send)
 	return p
 }
 
@@ -71,8 +72,8 @@ func TestStoreThatStaysSlowGetsTheReadsForALeaseOnlyOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const callers = 20
-		store := &crowded{spy: newSpy(t)}
-		store.set(&store.completes, answersAfter(15*time.Second)) // two tries are silent
+		store := &crowded{Driver: spy.New(t)}
+		store.Set(&store.CompleteHook, answersAfter(15*time.Second)) // two tries are silent
 		op := operationOn(t, store, idem.AtMostOnce, idem.WithLeaseTTL(2*time.Minute))
 
 		var all sync.WaitGroup
@@ -92,19 +93,19 @@ func TestStoreThatStaysSlowGetsTheReadsForALeaseOnlyOnce(t *testing.T) {
 
 // multiplexed is a store whose client sends many requests on one connection.
 type multiplexed struct {
-	*spy
+	*spy.Driver
 	traits.Holder
 }
 
 func TestClaimOutlastsTheDeadlinesOfOtherRequestsOnItsConnection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := multiplexed{newSpy(t), traits.Hold(traits.Traits{SharesConnections: true})}, new(charge)
+		store, pay := multiplexed{spy.New(t), traits.Hold(traits.Traits{SharesConnections: true})}, new(charge)
 		cutOff := func(ctx context.Context, _ func() error) error {
 			wait.Sleep(ctx, time.Second)
 			return context.DeadlineExceeded
 		}
-		store.claims = slices.Repeat([]hook{cutOff}, 10)
+		store.ClaimHooks = slices.Repeat([]spy.Hook{cutOff}, 10)
 		_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce)))
 		if err != nil || pay.runs.Load() != 1 {
 			t.Errorf("got %v and %d runs, want one run", err, pay.runs.Load())
@@ -120,9 +121,9 @@ func TestManyCallersThatLeaveASlowStoreLeaveNoUnknownOutcome(t *testing.T) {
 			time.Sleep(time.Second)
 			return do()
 		}
-		store := newSpy(t)
-		store.claims = slices.Repeat([]hook{unanswered}, callers)
-		store.set(&store.releases, slow)
+		store := spy.New(t)
+		store.ClaimHooks = slices.Repeat([]spy.Hook{unanswered}, callers)
+		store.Set(&store.ReleaseHook, slow)
 		op := operationOn(t, store, idem.AtMostOnce)
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

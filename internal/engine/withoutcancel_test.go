@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestWithoutCancelTheFunctionOutlivesItsCaller(t *testing.T) {
@@ -40,8 +41,8 @@ func TestWithoutCancelTheFunctionOutlivesItsCaller(t *testing.T) {
 
 func TestWithoutCancelTheFunctionOutlivesItsCallerIfTheStoreFails(t *testing.T) {
 	t.Parallel()
-	store := newSpy(t)
-	store.claims = []hook{func(context.Context, func() error) error { return driver.ErrBusy }}
+	store := spy.New(t)
+	store.ClaimHooks = []spy.Hook{func(context.Context, func() error) error { return driver.ErrBusy }}
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithoutCancel(), idem.WithFailOpen())
 	ctx, cancel := context.WithCancel(t.Context())
 	err := idem.Do(ctx, "pay-42", func(fn context.Context) error {
@@ -56,7 +57,7 @@ func TestWithoutCancelTheFunctionOutlivesItsCallerIfTheStoreFails(t *testing.T) 
 func TestWithoutCancelTheFunctionIsCancelledIfItsLeaseIsLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := operationOn(t, newSpy(t), idem.AtLeastOnce, idem.WithoutCancel(), idem.WithMaxLease(time.Minute))
+		op := operationOn(t, spy.New(t), idem.AtLeastOnce, idem.WithoutCancel(), idem.WithMaxLease(time.Minute))
 		_, err := idem.Execute(t.Context(), "pay-42", func(ctx context.Context) (receipt, error) {
 			<-ctx.Done()
 			return receipt{}, context.Cause(ctx)
@@ -110,7 +111,7 @@ func TestDrainWaitsForFunctionsThatOutliveTheirCaller(t *testing.T) {
 func TestDrainDoesNotWaitForAFunctionInAnotherProcess(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
+		store := spy.New(t)
 		here, elsewhere := operationOn(t, store, idem.AtMostOnce), operationOn(t, store, idem.AtMostOnce)
 		finish := make(chan struct{})
 		go func() {
@@ -118,7 +119,7 @@ func TestDrainDoesNotWaitForAFunctionInAnotherProcess(t *testing.T) {
 		}()
 		synctest.Wait()
 		ctx, leave := context.WithCancel(t.Context())
-		store.claims = []hook{func(ctx context.Context, do func() error) error { _ = do(); leave(); return ctx.Err() }}
+		store.ClaimHooks = []spy.Hook{func(ctx context.Context, do func() error) error { _ = do(); leave(); return ctx.Err() }}
 		_ = idem.Do(ctx, "pay-42", func(context.Context) error { return nil }, idem.On(here))
 		limited, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -10,18 +10,18 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestKeyIsReleasedWhenTheStoreAnswersAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
+		store := spy.New(t)
 		op := operationOn(t, store, idem.AtLeastOnce)
-		store.set(&store.releases, fails)
+		store.Set(&store.ReleaseHook, spy.Fails)
 		go func() {
 			time.Sleep(3 * time.Second)
-			store.set(&store.releases, nil)
+			store.Set(&store.ReleaseHook, nil)
 		}()
 		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.DeadlineExceeded }, idem.On(op))
 		if rec, _, _ := op.Inspect(t.Context(), "pay-42"); !errors.Is(err, context.DeadlineExceeded) || rec.State != driver.StateReleased {
@@ -33,7 +33,7 @@ func TestKeyIsReleasedWhenTheStoreAnswersAgain(t *testing.T) {
 func TestObserverIsToldIfAKeyCannotBeReleased(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, began := newSpy(t), time.Now()
+		store, began := spy.New(t), time.Now()
 		var told error
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(10*time.Second),
 			idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
@@ -41,9 +41,9 @@ func TestObserverIsToldIfAKeyCannotBeReleased(t *testing.T) {
 					told = n.Err
 				}
 			}}))
-		store.set(&store.releases, fails)
+		store.Set(&store.ReleaseHook, spy.Fails)
 		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.DeadlineExceeded }, idem.On(op))
-		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(told, errCut) || took < 9*time.Second || took > 11*time.Second {
+		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(told, spy.ErrCut) || took < 9*time.Second || took > 11*time.Second {
 			t.Fatalf("%v after %v, told: %v", err, took, told)
 		}
 	})
@@ -53,13 +53,13 @@ func TestObserverIsToldIfAKeyCannotBeReleased(t *testing.T) {
 type unreleasing struct{ *idemmemory.Store }
 
 func (unreleasing) Release(context.Context, driver.ReleaseParams) (driver.ReleaseResult, error) {
-	return driver.ReleaseResult{}, errCut
+	return driver.ReleaseResult{}, spy.ErrCut
 }
 
 func TestCallerWaitsForTheStoreForOneLeaseAtMost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, began := operationOn(t, unreleasing{stores.Memory(t)}, idem.AtLeastOnce), time.Now()
+		op, began := operationOn(t, unreleasing{newMemory(t)}, idem.AtLeastOnce), time.Now()
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.DeadlineExceeded }, idem.On(op))
 		if took := time.Since(began); took > idem.DefaultLeaseTTL+time.Second {
 			t.Error("the caller waited for", took)
@@ -70,10 +70,10 @@ func TestCallerWaitsForTheStoreForOneLeaseAtMost(t *testing.T) {
 func TestCallerDoesNotWaitForTheReleaseOfAFailedClaim(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, began := newSpy(t), time.Now()
+		store, began := spy.New(t), time.Now()
 		op := operationOn(t, store, idem.AtLeastOnce)
-		store.claims = []hook{fails, fails, fails}
-		store.set(&store.releases, fails)
+		store.ClaimHooks = []spy.Hook{spy.Fails, spy.Fails, spy.Fails}
+		store.Set(&store.ReleaseHook, spy.Fails)
 		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(op))
 		if wantError(t, err, idem.ErrStore); time.Since(began) > time.Second {
 			t.Fatal("the caller waited for", time.Since(began))
@@ -101,7 +101,7 @@ func (b *belated) Claim(ctx context.Context, p driver.ClaimParams) (driver.Claim
 func TestClaimThatArrivesAfterItsReleaseDoesNotBlockTheKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := operationOn(t, &belated{Store: stores.Memory(t)}, idem.AtMostOnce)
+		op := operationOn(t, &belated{Store: newMemory(t)}, idem.AtMostOnce)
 		run := func(context.Context) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -128,17 +128,17 @@ func TestKeyCanRunAfterAnOutageInWhichItsClaimWasLost(t *testing.T) {
 			t.Run(name+" "+outage.String(), func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					store, pay := newSpy(t), new(charge)
+					store, pay := spy.New(t), new(charge)
 					op := operationOn(t, store, row.guarantee, row.opts...)
-					store.claims = []hook{loses, fails, fails}
-					store.set(&store.releases, fails)
+					store.ClaimHooks = []spy.Hook{spy.Loses, spy.Fails, spy.Fails}
+					store.Set(&store.ReleaseHook, spy.Fails)
 					began := time.Now()
 					_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
 					if wantError(t, err, idem.ErrStore); time.Since(began) > time.Second {
 						t.Error("the caller waited for", time.Since(began))
 					}
 					time.Sleep(outage)
-					store.set(&store.releases, nil)
+					store.Set(&store.ReleaseHook, nil)
 					time.Sleep(time.Minute)
 					if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil || pay.runs.Load() != 1 {
 						t.Errorf("%v after %d runs", err, pay.runs.Load())
@@ -152,19 +152,19 @@ func TestKeyCanRunAfterAnOutageInWhichItsClaimWasLost(t *testing.T) {
 func TestObserverIsToldAfterAnHourIfALostClaimCannotBeReleased(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := newSpy(t)
+		store := spy.New(t)
 		var told error // synctest.Wait waits for the write
 		op := operationOn(t, store, idem.AtMostOnce, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 			if n.Kind == idem.NoticeNotRecorded {
 				told = n.Err
 			}
 		}}))
-		store.claims = []hook{loses, fails, fails}
-		store.set(&store.releases, fails)
+		store.ClaimHooks = []spy.Hook{spy.Loses, spy.Fails, spy.Fails}
+		store.Set(&store.ReleaseHook, spy.Fails)
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(op))
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
-		if !errors.Is(told, errCut) {
+		if !errors.Is(told, spy.ErrCut) {
 			t.Error("the observer got the error", told)
 		}
 	})
@@ -172,30 +172,30 @@ func TestObserverIsToldAfterAnHourIfALostClaimCannotBeReleased(t *testing.T) {
 
 // lockedKey is a store whose Release fails for the key with the given id.
 type lockedKey struct {
-	*spy
+	*spy.Driver
 
 	id string
 }
 
 func (s lockedKey) Release(ctx context.Context, p driver.ReleaseParams) (driver.ReleaseResult, error) {
 	if p.Key.ID == s.id {
-		return driver.ReleaseResult{}, errCut
+		return driver.ReleaseResult{}, spy.ErrCut
 	}
-	return s.spy.Release(ctx, p)
+	return s.Driver.Release(ctx, p)
 }
 
 func TestKeyIsReleasedAlthoughAnotherOneCannotBe(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, lockedKey{store, "locked"}, idem.AtMostOnce)
-		store.set(&store.releases, fails)
+		store.Set(&store.ReleaseHook, spy.Fails)
 		for _, key := range []string{"locked", "pay-42"} {
-			store.claims = []hook{loses, fails, fails}
+			store.ClaimHooks = []spy.Hook{spy.Loses, spy.Fails, spy.Fails}
 			_, err := idem.Execute(t.Context(), key, pay.run, idem.On(op))
 			wantError(t, err, idem.ErrStore)
 		}
-		store.set(&store.releases, nil)
+		store.Set(&store.ReleaseHook, nil)
 		time.Sleep(time.Minute)
 		if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)); err != nil {
 			t.Error(err)

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // amount calls Execute and returns the amount of the receipt, which is the
@@ -27,7 +28,7 @@ func amount(t *testing.T, pay *charge, op *idem.Operation, key string, opts ...i
 func TestCacheReturnsAnOutcomeThatAnotherProcessHasForgottenForAMinuteAtMost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		here, there := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10)), operationOn(t, store, idem.AtLeastOnce)
 		amount(t, pay, here, "pay-42")
 		testenv.Must(t, there.Forget(t.Context(), "pay-42"))
@@ -48,11 +49,11 @@ func TestCallAfterForgetDoesNotGetTheOldOutcomeFromAnotherCall(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]idem.OperationOption{"with a cache": {idem.WithLocalCache(10)}, "without": nil} {
 		synctest.Test(t, func(t *testing.T) {
-			store, pay := newSpy(t), new(charge)
+			store, pay := spy.New(t), new(charge)
 			op := operationOn(t, store, idem.AtLeastOnce, opts...)
 			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtLeastOnce)))
 			answered := make(chan struct{})
-			store.claims = append(store.claims, func(_ context.Context, do func() error) error {
+			store.ClaimHooks = append(store.ClaimHooks, func(_ context.Context, do func() error) error {
 				defer func() { <-answered }()
 				return do()
 			})
@@ -79,7 +80,7 @@ func TestCallAfterForgetDoesNotGetTheOldOutcomeFromAnotherCall(t *testing.T) {
 func TestNoCallAfterForgetGetsTheOldOutcome(t *testing.T) {
 	t.Parallel()
 	const keys, forgets, readers = 4, 50, 4
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	var forgotten [keys]atomic.Int64 // for each key, the amount of the last forgotten outcome
 	var over atomic.Int64

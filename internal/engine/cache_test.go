@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -10,11 +10,12 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 func TestCachedOutcomeIsReplayedWithoutTheStore(t *testing.T) {
 	t.Parallel()
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	for i := range 5 {
 		res, err := idem.ExecuteResult(t.Context(), "pay-42", pay.run, idem.On(op))
@@ -32,14 +33,14 @@ func TestCachedOutcomeIsReplayedWithoutTheStore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if store.claimed.Load() != 2 || pay.runs.Load() != 1 || declined.runs.Load() != 1 {
-		t.Fatalf("%d claims, %d and %d runs", store.claimed.Load(), pay.runs.Load(), declined.runs.Load())
+	if store.Claims.Load() != 2 || pay.runs.Load() != 1 || declined.runs.Load() != 1 {
+		t.Fatalf("%d claims, %d and %d runs", store.Claims.Load(), pay.runs.Load(), declined.runs.Load())
 	}
 }
 
 func TestOutcomeOfAnotherProcessIsCached(t *testing.T) {
 	t.Parallel()
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtLeastOnce)))
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	for range 5 {
@@ -47,7 +48,7 @@ func TestOutcomeOfAnotherProcessIsCached(t *testing.T) {
 			t.Fatal(got, err)
 		}
 	}
-	if n := store.claimed.Load(); n != 2 {
+	if n := store.Claims.Load(); n != 2 {
 		t.Fatal(n, "claims")
 	}
 }
@@ -55,7 +56,7 @@ func TestOutcomeOfAnotherProcessIsCached(t *testing.T) {
 func TestCachedOutcomeExpiresWithItsRecord(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10), idem.WithRetention(10*time.Second), idem.WithTombstone(time.Hour))
 		call := func(key string) error {
 			_, err := idem.Execute(t.Context(), key, func(ctx context.Context) (receipt, error) {
@@ -66,8 +67,8 @@ func TestCachedOutcomeExpiresWithItsRecord(t *testing.T) {
 		}
 		testenv.Must(t, call("pay-42"))
 		time.Sleep(10*time.Second - time.Millisecond)
-		if err := call("pay-42"); err != nil || store.claimed.Load() != 1 {
-			t.Fatal(err, store.claimed.Load(), "claims")
+		if err := call("pay-42"); err != nil || store.Claims.Load() != 1 {
+			t.Fatal(err, store.Claims.Load(), "claims")
 		}
 		time.Sleep(time.Millisecond)
 		wantError(t, call("pay-42"), idem.ErrKeyExpired)
@@ -76,7 +77,7 @@ func TestCachedOutcomeExpiresWithItsRecord(t *testing.T) {
 
 func TestFingerprintIsComparedWithACachedOutcome(t *testing.T) {
 	t.Parallel()
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	call := func(opts ...idem.ExecuteOption) error {
 		_, err := idem.Execute(t.Context(), "pay-42", pay.run, append(opts, idem.On(op))...)
@@ -86,14 +87,14 @@ func TestFingerprintIsComparedWithACachedOutcome(t *testing.T) {
 		testenv.Must(t, call(idem.WithFingerprint(500)))
 		wantError(t, call(idem.WithFingerprint(900)), idem.ErrMismatch)
 	}
-	if err := call(); err != nil || store.claimed.Load() != 1 || pay.runs.Load() != 1 {
-		t.Fatal(err, store.claimed.Load(), pay.runs.Load())
+	if err := call(); err != nil || store.Claims.Load() != 1 || pay.runs.Load() != 1 {
+		t.Fatal(err, store.Claims.Load(), pay.runs.Load())
 	}
 }
 
 func TestForgetRemovesAnOutcomeFromTheCache(t *testing.T) {
 	t.Parallel()
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	for want := 1; want < 4; want++ {
 		for range 3 {
@@ -107,7 +108,7 @@ func TestForgetRemovesAnOutcomeFromTheCache(t *testing.T) {
 
 func TestReleasedKeysAndLargeOutcomesAreNotCached(t *testing.T) {
 	t.Parallel()
-	store := newSpy(t)
+	store := spy.New(t)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 	runs := 0
 	for range 3 {
@@ -117,11 +118,11 @@ func TestReleasedKeysAndLargeOutcomesAreNotCached(t *testing.T) {
 		t.Error(runs, "runs, want 3: the key is released each time")
 	}
 	large := strings.Repeat("x", 20<<10)
-	before := store.claimed.Load()
+	before := store.Claims.Load()
 	for range 3 {
 		_, _ = idem.Execute(t.Context(), "large", func(context.Context) (string, error) { return large, nil }, idem.On(op))
 	}
-	if n := store.claimed.Load() - before; n != 3 {
+	if n := store.Claims.Load() - before; n != 3 {
 		t.Error("an outcome that is too large for the cache took", n, "claims")
 	}
 }
@@ -144,20 +145,6 @@ func TestCachedValuesShareNoMemory(t *testing.T) {
 	wantError(t, err, idem.ErrUnreadable) // the type is also checked for an outcome in memory
 }
 
-func TestOutcomeOfATransactionIsCachedAfterTheCommit(t *testing.T) {
-	t.Parallel()
-	l := newLedger(t)
-	op := operationOn(t, l, idem.ExactlyOnce, idem.WithLocalCache(10))
-	for range 5 {
-		if got, err := idem.Execute(t.Context(), "pay-42", book, idem.On(op)); err != nil || got.Amount != 500 {
-			t.Fatal(got, err)
-		}
-	}
-	if l.calls != 1 || l.effects(t, "pay-42") != 1 {
-		t.Fatalf("%d transactions, %d effects", l.calls, l.effects(t, "pay-42"))
-	}
-}
-
 func TestForgottenOutcomeIsNotCachedAgain(t *testing.T) {
 	t.Parallel()
 	for name, forget := range map[string]func(here, there *idem.Operation) error{
@@ -166,11 +153,11 @@ func TestForgottenOutcomeIsNotCachedAgain(t *testing.T) {
 			return errors.Join(there.Forget(context.Background(), "pay-42"), here.Forget(context.Background(), "pay-42"))
 		},
 	} {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		here := operationOn(t, store, idem.AtLeastOnce, idem.WithLocalCache(10))
 		there := operationOn(t, store, idem.AtLeastOnce)
 		_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(there))
-		store.claims = append(store.claims, func(_ context.Context, do func() error) error {
+		store.ClaimHooks = append(store.ClaimHooks, func(_ context.Context, do func() error) error {
 			return errors.Join(do(), forget(here, there))
 		})
 		for range 2 {

@@ -8,8 +8,6 @@ import (
 	"net"
 	"os"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/jmoiron/sqlx"
 
@@ -18,125 +16,6 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 )
-
-// The ways in which a function can fail, by the kind of the failure.
-var ends = map[string]func() error{
-	"domain":         func() error { return errDeclined },
-	"infrastructure": func() error { return fmt.Errorf("dial: %w", context.DeadlineExceeded) },
-	"bug":            func() error { panic("bug") },
-}
-
-func TestPolicyDecidesWhatHappensAfterAFailure(t *testing.T) {
-	t.Parallel()
-	const completed, released, uncertain = driver.StateCompleted, driver.StateReleased, driver.StateUncertain
-	lease := idem.AtLeastOnce
-	rows := []struct {
-		g      idem.Guarantee
-		opts   []idem.OperationOption
-		states map[string]driver.State
-	}{
-		{lease, nil, map[string]driver.State{"domain": completed, "infrastructure": released, "bug": released}},
-		{
-			lease, []idem.OperationOption{idem.WithFailurePolicy(idem.PolicyRelease)},
-			map[string]driver.State{"domain": released, "infrastructure": released, "bug": released},
-		},
-		{
-			lease, []idem.OperationOption{idem.WithFailurePolicy(idem.PolicyHold)},
-			map[string]driver.State{"domain": uncertain, "infrastructure": uncertain, "bug": uncertain},
-		},
-		{idem.AtMostOnce, nil, map[string]driver.State{"domain": completed, "infrastructure": uncertain, "bug": uncertain}},
-	}
-	for _, row := range rows {
-		for end, want := range row.states {
-			op := newOperation(t, row.g, row.opts...)
-			func() {
-				defer func() { _ = recover() }()
-				_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return ends[end]() }, idem.On(op))
-			}()
-			if end != "bug" && op.RecordsContext(t.Context(), ends[end]()) != (want == completed) {
-				t.Errorf("%v %v, %s: RecordsContext says otherwise", row.g, row.opts, end)
-			}
-			rec, ok, err := op.Inspect(t.Context(), "pay-42")
-			if err != nil || !ok || rec.State != want {
-				t.Errorf("%v %v, %s: the record is %v, %v; want %v", row.g, row.opts, end, rec.State, err, want)
-			}
-			runs := 0
-			err = idem.Do(t.Context(), "pay-42", func(context.Context) error { runs++; return nil }, idem.On(op))
-			if (runs == 1) != (want == released) {
-				t.Errorf("%v, %s: %d runs after it", row.g, end, runs)
-			}
-			if want == uncertain {
-				if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Final || e.Retryable() {
-					t.Errorf("%v, %s: %+v is not final", row.g, end, e)
-				}
-			}
-		}
-	}
-}
-
-func TestOutcomeIsUnknownIfTheOwnerHasDied(t *testing.T) {
-	t.Parallel()
-	for name, row := range map[string]struct {
-		g        idem.Guarantee
-		opts     []idem.OperationOption
-		inFlight error
-	}{
-		"PolicyHold": {idem.AtLeastOnce, []idem.OperationOption{idem.WithFailurePolicy(idem.PolicyHold)}, idem.ErrInProgress},
-		"AtMostOnce": {idem.AtMostOnce, nil, idem.ErrOutcomeUnknown},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				store, pay := newSpy(t), new(charge)
-				op := operationOn(t, store, row.g, append(row.opts, idem.WithLeaseTTL(time.Second))...)
-				// A process dies after its claim: it sends no more requests.
-				claim := driver.ClaimParams{
-					Key: driver.Key{Scope: "payments", ID: "pay-42"}, Token: driver.Token{1}, Lease: time.Second,
-					OnLapse: driver.Uncertain, Guarantee: row.g, Retention: driver.RetainForever, Format: 1,
-				}
-				if _, err := store.Claim(t.Context(), claim); err != nil {
-					t.Fatal(err)
-				}
-				_, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
-				if e := idemError(t, err, row.inFlight); e.Final || !e.Retryable() {
-					t.Fatalf("the error is final, although the lease has not expired: %+v", e)
-				}
-				time.Sleep(time.Second + time.Millisecond)
-				_, err = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
-				if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Final || e.Since.IsZero() || pay.runs.Load() != 0 {
-					t.Fatalf("%+v, %d runs", e, pay.runs.Load())
-				}
-			})
-		})
-	}
-}
-
-func TestErrorForAnUnknownOutcomeHasTheTimeAndNumberOfTheRun(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtMostOnce)
-		began := time.Now()
-		err := idem.Do(t.Context(), "pay-42", func(context.Context) error {
-			time.Sleep(time.Second)
-			err := idem.Do(context.Background(), "pay-42", func(context.Context) error { return nil }, idem.On(op)) // from another run
-			if e := idemError(t, err, idem.ErrOutcomeUnknown); e.Final || e.Attempt != 1 || !e.Since.Equal(began) {
-				t.Errorf("while it runs: %+v", e)
-			}
-			return context.Canceled
-		}, idem.On(op))
-		if !errors.Is(err, context.Canceled) {
-			t.Fatal(err)
-		}
-		for attempt := 1; attempt <= 2; attempt++ {
-			err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(op))
-			if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Final || e.Attempt != attempt || e.Since.Before(began) {
-				t.Errorf("%+v, want attempt %d since %v", e, attempt, began)
-			}
-			testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()))
-			_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(op))
-		}
-	})
-}
 
 func TestClassifiersAreAskedInOrder(t *testing.T) {
 	t.Parallel()
@@ -273,36 +152,5 @@ func TestErrorsWhoseMethodsPanicAreTreatedAsFailures(t *testing.T) {
 	_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(transfers))
 	if err := transfers.Resolve(t.Context(), "pay-42", idem.Failed(crashing{errDeclined})); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestUnknownOutcomeDoesNotBecomeATombstone(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtMostOnce, idem.WithRetention(48*time.Hour), idem.WithTombstone(48*time.Hour))
-		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(op))
-		time.Sleep(72 * time.Hour)
-		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return nil }, idem.On(op))
-		if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Final {
-			t.Error(e)
-		}
-		if err := op.Resolve(t.Context(), "pay-42", idem.NotRun()); err != nil {
-			t.Error("the outcome cannot be recorded any more:", err)
-		}
-	})
-}
-
-func TestAnotherRequestIsRefusedAfterATransientFailure(t *testing.T) {
-	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
-	pay := func(cents int, failure error) error {
-		return idem.Do(t.Context(), "order-7", func(context.Context) error { return failure }, idem.On(op), idem.WithFingerprint(cents))
-	}
-	if err := pay(500, context.DeadlineExceeded); !errors.Is(err, context.DeadlineExceeded) { // the provider may have charged 500
-		t.Fatal(err)
-	}
-	wantError(t, pay(700, nil), idem.ErrMismatch)
-	if err := pay(500, nil); err != nil {
-		t.Error("the same request is refused:", err)
 	}
 }

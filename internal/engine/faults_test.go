@@ -1,9 +1,8 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
 // unknown makes the outcome of pay-42 unknown.
@@ -28,9 +28,9 @@ func notRun(after time.Duration) idem.Option {
 func TestAtMostOnceRunsOnceAlthoughTheReconcilerLosesItsLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		unknown(t, operationOn(t, store, idem.AtMostOnce))
-		store.set(&store.renews, fails)
+		store.Set(&store.RenewHook, spy.Fails)
 		var wg sync.WaitGroup
 		wg.Go(func() { // process A: the bank replies after a minute, but the lease is lost after 30 s
 			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce, notRun(time.Minute))))
@@ -46,10 +46,10 @@ func TestAtMostOnceRunsOnceAlthoughTheReconcilerLosesItsLease(t *testing.T) {
 func TestAtMostOnceFunctionDoesNotBeginAfterItsLeaseHasExpired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), &charge{err: context.DeadlineExceeded} // the card is charged, but the reply is lost
+		store, pay := spy.New(t), &charge{err: context.DeadlineExceeded} // the card is charged, but the reply is lost
 		op := operationOn(t, store, idem.AtMostOnce)
 		late := func(_ context.Context, do func() error) error { err := do(); time.Sleep(19 * time.Second); return err }
-		store.claims = []hook{late, late, late} // the third try, at 15 s, is the first whose limit is long enough
+		store.ClaimHooks = []spy.Hook{late, late, late} // the third try, at 15 s, is the first whose limit is long enough
 		var wg sync.WaitGroup
 		wg.Go(func() { _, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op)) })
 		time.Sleep(32 * time.Second)
@@ -65,11 +65,11 @@ func TestAtMostOnceFunctionDoesNotBeginAfterItsLeaseHasExpired(t *testing.T) {
 
 func TestFailureFoundByReconcileIsReturnedAlthoughItIsTooLargeToStore(t *testing.T) {
 	t.Parallel()
-	store, pay := newSpy(t), new(charge)
+	store, pay := spy.New(t), new(charge)
 	op := operationOn(t, store, idem.AtMostOnce)
 	unknown(t, op)
 	var n atomic.Int64
-	store.set(&store.completes, func(_ context.Context, do func() error) error {
+	store.Set(&store.CompleteHook, func(_ context.Context, do func() error) error {
 		if n.Add(1) == 1 {
 			return driver.ErrTooLarge
 		}
@@ -85,10 +85,10 @@ func TestFailureFoundByReconcileIsReturnedAlthoughItIsTooLargeToStore(t *testing
 func TestWaitingCallDoesNotGetAnOutcomeThatTheStoreHasRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
+		store, pay := spy.New(t), new(charge)
 		op := operationOn(t, store, idem.AtMostOnce)
 		unknown(t, op)
-		store.set(&store.renews, fails)
+		store.Set(&store.RenewHook, spy.Fails)
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op), idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
@@ -110,34 +110,22 @@ func TestWaitingCallDoesNotGetAnOutcomeThatTheStoreHasRefused(t *testing.T) {
 	})
 }
 
-func TestHalfCommittedTransactionIsAnUnknownOutcome(t *testing.T) {
-	t.Parallel()
-	l := newLedger(t)
-	l.hooks = []transactHook{committed, func(func() (driver.TransactResult, error)) (driver.TransactResult, error) {
-		return driver.TransactResult{Claim: driver.ClaimResult{Decision: driver.DecisionUncertain, Own: true, Fence: 1, Attempt: 1}}, nil
-	}}
-	res, err := idem.ExecuteResult(t.Context(), "pay-42", book, idem.On(operationOn(t, l, idem.ExactlyOnce)))
-	if !errors.Is(err, idem.ErrOutcomeUnknown) {
-		t.Errorf("%+v, %v", res, err)
-	}
-}
-
 func TestKeyIsNotBlockedIfTheObserverPanics(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, at := range []string{"claim", "complete"} {
-			store, pay := newSpy(t), new(charge)
+			store, pay := spy.New(t), new(charge)
 			op := operationOn(t, store, idem.AtMostOnce, idem.WithObserver(idem.Observer{Notice: func(context.Context, idem.Notice) { panic("observer") }}))
 			if at == "claim" {
-				store.claims = []hook{loses}
+				store.ClaimHooks = []spy.Hook{spy.Loses}
 			} else {
-				store.set(&store.completes, fails)
+				store.Set(&store.CompleteHook, spy.Fails)
 			}
 			func() {
 				defer func() { _ = recover() }()
 				_, _ = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
 			}()
-			store.set(&store.completes, nil)
+			store.Set(&store.CompleteHook, nil)
 			time.Sleep(time.Hour)
 			if _, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(operationOn(t, store, idem.AtMostOnce))); err != nil {
 				t.Errorf("%s: %v, after %d runs", at, err, pay.runs.Load())
@@ -146,47 +134,12 @@ func TestKeyIsNotBlockedIfTheObserverPanics(t *testing.T) {
 	})
 }
 
-// rolledBack is a store that rolls back the first transaction and loses the reply to its COMMIT.
-type rolledBack struct {
-	*ledger
-
-	once sync.Once
-}
-
-func (r *rolledBack) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
-	first := false
-	r.once.Do(func() { first = true })
-	if !first {
-		return r.ledger.Transact(ctx, p, fn)
-	}
-	_, err = r.ledger.Transact(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
-		_, err := fn(ctx, c)
-		return driver.CompleteParams{}, errors.Join(errCut, err)
-	})
-	return res, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
-}
-
-func TestRepeatedTransactionHasTheDeadlineOfTheCaller(t *testing.T) {
-	t.Parallel()
-	runs := 0
-	_, err := idem.Execute(t.Context(), "pay-42", func(ctx context.Context) (receipt, error) {
-		if _, limited := ctx.Deadline(); limited {
-			t.Error("the function has a deadline, although the caller has none")
-		}
-		runs++
-		return book(ctx)
-	}, idem.On(operationOn(t, &rolledBack{ledger: newLedger(t)}, idem.ExactlyOnce)))
-	if err != nil || runs != 2 {
-		t.Errorf("%v after %d runs", err, runs)
-	}
-}
-
 func TestOptionsOfOneCallDoNotMakeAWaitingCallFail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store, pay := newSpy(t), new(charge)
-		store.claims = []hook{after(100 * time.Millisecond)}
-		store.set(&store.renews, after(100*time.Millisecond))
+		store, pay := spy.New(t), new(charge)
+		store.ClaimHooks = []spy.Hook{after(100 * time.Millisecond)}
+		store.Set(&store.RenewHook, after(100*time.Millisecond))
 		op := operationOn(t, store, idem.AtLeastOnce)
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -202,24 +155,24 @@ func TestOptionsOfOneCallDoNotMakeAWaitingCallFail(t *testing.T) {
 
 // lateClaim is a store that receives the first claim half a second after its caller has given up.
 type lateClaim struct {
-	*spy
+	*spy.Driver
 
 	n atomic.Int64
 }
 
 func (l *lateClaim) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	if l.n.Add(1) > 1 {
-		return l.spy.Claim(ctx, p)
+		return l.Driver.Claim(ctx, p)
 	}
 	<-ctx.Done()
-	time.AfterFunc(500*time.Millisecond, func() { _, _ = l.spy.Claim(context.Background(), p) })
+	time.AfterFunc(500*time.Millisecond, func() { _, _ = l.Driver.Claim(context.Background(), p) })
 	return driver.ClaimResult{}, ctx.Err()
 }
 
 func TestClaimThatArrivesLateDoesNotBlockTheKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := &lateClaim{spy: newSpy(t)}
+		store := &lateClaim{Driver: spy.New(t)}
 		process := func() *idem.Operation {
 			return operationOn(t, store, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
 		}
@@ -247,8 +200,8 @@ func TestFunctionRunsWithFailOpenAlthoughTheStoreDoesNotAnswer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		hang := func(ctx context.Context, _ func() error) error { <-ctx.Done(); return ctx.Err() }
-		store, pay := newSpy(t), new(charge)
-		store.claims = []hook{hang, hang, hang, hang}
+		store, pay := spy.New(t), new(charge)
+		store.ClaimHooks = []spy.Hook{hang, hang, hang, hang}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen())

@@ -1,4 +1,4 @@
-package apitest_test
+package engine_test
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -113,7 +114,7 @@ type incidentStore struct {
 func sendDuringIncident[P, R any](ctx context.Context, s *incidentStore, send func(context.Context, P) (R, error), p P) (none R, _ error) {
 	way := s.incident.transitAt(time.Since(s.start))
 	if way.refused || s.processEnded.Load() {
-		return none, errCut
+		return none, spy.ErrCut
 	}
 
 	replies := make(chan wait.Reply[R], 1)
