@@ -28,7 +28,7 @@ type localClaim struct {
 }
 
 // addOrAwaitOther returns a new entry if no other transaction of this process has claimed the key.
-// Otherwise it returns the entry of that transaction. While another call is claiming the key, add waits for the result.
+// Otherwise it returns the entry of that transaction. While another call is claiming the key, it waits for the result.
 func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, routing *traits.TenantRouting) (own, other *localClaim, err error) {
 	for !routing.Varies() {
 		l.mu.Lock()

@@ -4,14 +4,11 @@ package guide
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 var (
@@ -26,6 +23,7 @@ var (
 	}
 
 	payouts, payments   *idem.Operation
+	createdAt           func(context.Context, idem.UnknownOutcome) (time.Time, error)
 	updateRow           func(context.Context, idem.UnknownOutcome, Payment) error
 	export              Export
 	u                   idem.UnknownOutcome
