@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/pgx
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261228203732-64ed045ba0a2
+require github.com/idem-go/idem v0.0.0-20261229071203-1d19fad3c3d1
 
 require github.com/jackc/pgx/v5 v5.9.2
 

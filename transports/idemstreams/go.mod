@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261228203732-64ed045ba0a2
+	github.com/idem-go/idem v0.0.0-20261229071203-1d19fad3c3d1
 	github.com/redis/rueidis v1.0.59
 )
 
