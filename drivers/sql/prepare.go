@@ -12,7 +12,7 @@ import (
 // preparedStatements holds the statements of one table that were prepared on one pool.
 type preparedStatements [stmt.Total]atomic.Pointer[sql.Stmt]
 
-// preparedFor returns the place of the table's prepared statements.
+// preparedFor returns the statements that were prepared for t on this pool.
 func (p *pool) preparedFor(t *table) *preparedStatements {
 	if t.isQualified() {
 		return &p.preparedQualified
@@ -39,7 +39,7 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 	return st, nil
 }
 
-// completionTable returns the table on which a transaction's completion is prepared. That's the qualified one if it's known, because
+// completionTable returns the table to prepare stmt.Complete for. It prefers the qualified table, because
 // the function may change the search path.
 func (db *database) completionTable() *table { return cmp.Or(db.qualifiedTable.Load(), db.table) }
 

@@ -66,7 +66,7 @@ func (db *database) warnOfEarlySnapshot(ctx context.Context, t *txContext) {
 	if !db.dialect.PlainReadTakesSnapshot || !t.mayBeRepeatableRead() || db.warnedOfEarlySnapshot.Swap(true) {
 		return
 	}
-	db.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction'db snapshot early",
+	db.log.Logger().WarnContext(ctx, "idemsql: looking up a record may take the transaction's snapshot early",
 		"table", db.table.name,
 		"hint", "at REPEATABLE READ, a read that follows a lock can then miss committed rows; use READ COMMITTED for transactions "+
 			"that look up former keys or call Inspect, Resolve, or Forget; see "+transactionGuideURL)

@@ -34,7 +34,7 @@ func NewTenantRouting(client, driver string, log *Log) *TenantRouting {
 	return &TenantRouting{clientPackage: client, passiveHooksOptionName: driver + ".WithPassiveHooks", log: log}
 }
 
-// Fix records the program's promise that no hook chooses a tenant by the context. Call it before r is used.
+// Fix declares that no hook uses the context to choose a tenant, which turns detection off. Call it before using r.
 func (r *TenantRouting) Fix() {
 	if r != nil {
 		r.hooksArePassive = true

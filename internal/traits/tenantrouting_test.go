@@ -12,7 +12,7 @@ import (
 
 type tenantKey struct{}
 
-func TestPlaceVariesOnceAHookLooksForAValue(t *testing.T) {
+func TestRoutingVariesOnceAHookLooksForAValue(t *testing.T) {
 	t.Parallel()
 	for _, key := range []any{tenantKey{}, "tenant", new(int), 0} {
 		place := traits.NewTenantRouting("example.com/client", "driver", nil)
@@ -24,7 +24,7 @@ func TestPlaceVariesOnceAHookLooksForAValue(t *testing.T) {
 	}
 }
 
-func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
+func TestRoutingIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
 	t.Parallel()
 	place := traits.NewTenantRouting("", "driver", nil)
 	ctx, cancel := context.WithTimeout(place.Observe(t.Context()), time.Minute)
@@ -50,7 +50,7 @@ func TestPlaceIsFixedAfterARequestThatOnlyUsesTheStandardLibrary(t *testing.T) {
 	}
 }
 
-func TestLookingForATransactionOfIdemLeavesThePlaceFixed(t *testing.T) {
+func TestLookingForATransactionOfIdemLeavesTheRoutingFixed(t *testing.T) {
 	t.Parallel()
 	place := traits.NewTenantRouting("", "driver", nil)
 	driver.HideTransactions(place.Observe(t.Context()))
