@@ -114,8 +114,10 @@ func (b *bank) usedKeyWays() []differential.Way {
 		return b.age(key, driver.FenceMemory+time.Minute)
 	}
 	emails, enqueue := b.jobs()
-	enqueueNow := func(key string) error { return enqueue(ctx, key, nil) }
-	finishJob := func(key string) error { return errors.Join(enqueueNow(key), emails.Drain(ctx)) }
+	storeJob := func(key string) error { // a joined job waits for Resume, so its record doesn't change during the race
+		return b.enter(joined, func(ctx context.Context) error { return enqueue(ctx, key, nil) })
+	}
+	finishJob := func(key string) error { return errors.Join(enqueue(ctx, key, nil), emails.Drain(ctx)) }
 	expireJob := func(key string) error { return errors.Join(finishJob(key), b.age(key, 48*time.Hour)) }
 	forgetJob := func(key string) error { return errors.Join(finishJob(key), emails.Forget(ctx, key, idem.WithScope("send"))) }
 	failingCall := func(ctx context.Context, key string, _ differential.Body) error {
@@ -134,7 +136,7 @@ func (b *bank) usedKeyWays() []differential.Way {
 		b.waysAt(allPositions, "call that sweeps", nil, callOn(b.operation("payments", b.newStore(idemsql.WithSweep(1)), idem.ExactlyOnce))),
 		b.waysAt(inTx, "code after a replay", complete, beforeBody(callOn(payments))),
 		b.waysAt(inTx, "code after a job", nil, beforeBody(enqueue)),
-		b.waysAt(inTx, "code after a duplicate job", enqueueNow, beforeBody(enqueue)),
+		b.waysAt(inTx, "code after a duplicate job", storeJob, beforeBody(enqueue)),
 		b.waysAt(inTx, "code after a finished job", finishJob, beforeBody(enqueue)),
 		b.waysAt(inTx, "code after an expired job", expireJob, beforeBody(enqueue)),
 		b.waysAt(inTx, "code after a forgotten job", forgetJob, beforeBody(enqueue)),
