@@ -10,10 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	idemmemory "github.com/idem-go/idem/drivers/memory"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 )

@@ -113,7 +113,8 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	options.Sentinel.Username = parameters.Get("sentinel_username")
 	options.Sentinel.Password = parameters.Get("sentinel_password")
 	options.ConnWriteTimeout = cmp.Or(options.ConnWriteTimeout, wait.ReplyTimeout) // the limit for each reply
-	options.DisableCache = true                                                    // the store does not use the cache, which needs RESP3 and CLIENT TRACKING
+	// The store does not use the cache, which needs RESP3 and CLIENT TRACKING.
+	options.DisableCache = true
 	return options, err
 }
 

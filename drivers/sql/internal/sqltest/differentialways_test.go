@@ -119,7 +119,9 @@ func (b *bank) usedKeyWays() []differential.Way {
 	}
 	finishJob := func(key string) error { return errors.Join(enqueue(ctx, key, nil), emails.Drain(ctx)) }
 	expireJob := func(key string) error { return errors.Join(finishJob(key), b.age(key, 48*time.Hour)) }
-	forgetJob := func(key string) error { return errors.Join(finishJob(key), emails.Forget(ctx, key, idem.WithScope("send"))) }
+	forgetJob := func(key string) error {
+		return errors.Join(finishJob(key), emails.Forget(ctx, key, idem.WithScope("send")))
+	}
 	failingCall := func(ctx context.Context, key string, _ differential.Body) error {
 		err := idem.Do(ctx, key, func(context.Context) error { return errEffect }, idem.On(payments))
 		if errors.Is(err, errEffect) {
