@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261229072308-81e8aa710daa
+require github.com/idem-go/idem v0.0.0-20261229072933-89e168e456be
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 
