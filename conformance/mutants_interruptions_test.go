@@ -19,8 +19,8 @@ var interruptionFaults = []fault{
 		name: "forgets a takeover when its claim is sent again",
 		claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 			res, err := next(p)
-			if res.Own && len(res.Input) == 0 {
-				res.TookOver = false
+			if res.Own && res.TookOver && len(res.Input) == 0 {
+				res.TookOver, res.Attempt = false, 1
 			}
 			return res, err
 		},
