@@ -19,6 +19,13 @@ func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
 		stores.Each(t, withAddress, func(t *testing.T, store testenv.Name) {
 			t.Helper()
 			f := readFixture(t, v, store)
+			if v.commit == "5e5d2ed" {
+				// This release refuses a StepOn once the call's generation is three days old, and restoring a fixture doesn't move
+				// generations. TestRecordsOfReleasesGiveTheSameAnswers still finishes these payouts with the checkout.
+				for _, name := range []string{"payout after reserve", "payout after commit of reserve", "payout after pay"} {
+					delete(f.Answers, name)
+				}
+			}
 
 			v.program(t, "caller") // the records must not age while the programs are built
 			command := checkout.program(t, "idem")
