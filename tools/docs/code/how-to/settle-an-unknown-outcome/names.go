@@ -4,11 +4,14 @@ package guide
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 var (
