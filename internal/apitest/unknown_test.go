@@ -193,14 +193,13 @@ func TestRunThatEndsAfterItWasListedIsNotSettled(t *testing.T) {
 		claim := claimAndCrash(t, op, "k")
 		u := onlyUnknown(t, op)
 
+		time.Sleep(time.Until(u.EndedAt.Add(2 * time.Millisecond))) // until the next tick of the coarsest store's clock
+
 		// The process was only paused, and its request now times out.
 		_, err := op.Driver().Complete(t.Context(), driver.CompleteParams{
 			Key: claim.Key, Token: claim.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: claim.Format,
 		})
 		testenv.Must(t, err)
-		if onlyUnknown(t, op).EndedAt.Equal(u.EndedAt) {
-			t.Skip("the run ended in the same tick of the store's clock as its lease")
-		}
 		wantResolved(t, u, idem.NotRun(), false)
 		wantResolved(t, onlyUnknown(t, op), idem.NotRun(), true)
 	})
