@@ -45,7 +45,7 @@ var (
 	//
 	// A call returns this error only if its function returns the context's cause, rather than another
 	// error such as [context.Canceled].
-	ErrLeaseLost error = reason("the lease is lost")
+	ErrLeaseLost error = reason("the lease was lost")
 	// ErrStore means that the function didn't run because the store failed or the context was done too
 	// early. Under ExactlyOnce, the function may have run, but its transaction was rolled back. Retry
 	// the call.
@@ -54,9 +54,11 @@ var (
 	ErrInvalidKey error = reason("invalid key")
 	// ErrConfig means that this package is being used incorrectly, or that [Operation.Verify] found a
 	// store setting that breaks the guarantee. The error message explains what to change.
-	ErrConfig error = reason("wrong use of the package")
+	ErrConfig error = reason("invalid use or configuration")
 )
 
+// reason is the type of the sentinels above. Steps store a hash of an error's type and message, so don't rename this type,
+// change its prefix, or reword ErrMismatch, ErrKeyExpired, or ErrResultOmitted.
 type reason string
 
 func (r reason) Error() string { return "idem: " + string(r) }
@@ -87,39 +89,56 @@ type Error struct {
 }
 
 // Error returns a message containing the operation, the quoted key (truncated to 64 bytes), the
-// reason, the owner, when to retry, the detail, and the cause.
+// reason, the owner, the detail, the cause, and when to retry. It omits the reason [ErrConfig] if
+// there's a detail or a cause. The wording may change, so use [errors.Is] to check the reason.
 func (e *Error) Error() string {
-	text := "idem: " + string(e.Operation)
-	if e.Operation != "" && e.Key != "" {
-		text += " "
+	parts := []string{"idem"}
+	switch {
+	case e.Operation != "" && e.Key != "":
+		parts = append(parts, string(e.Operation)+" "+quoteTruncated(e.Key))
+	case e.Operation != "":
+		parts = append(parts, string(e.Operation))
+	case e.Key != "":
+		parts = append(parts, quoteTruncated(e.Key))
 	}
-	if e.Key != "" {
-		text += quoteTruncated(e.Key)
+
+	switch {
+	case e.Owner != "":
+		parts = append(parts, describeReason(e.Reason)+" (owner: "+e.Owner+")")
+	case !errors.Is(e.Reason, ErrConfig) || e.Detail == "" && e.Err == nil:
+		parts = append(parts, describeReason(e.Reason))
 	}
-	if e.Operation != "" || e.Key != "" {
-		text += ": "
-	}
-	if r, ok := errs.As[reason](e.Reason); ok {
-		text += string(r)
-	} else {
-		text += fmt.Sprint(e.Reason)
-	}
-	if e.Owner != "" {
-		text += " (owner: " + e.Owner + ")"
-	}
-	if e.RetryAfter > 0 {
-		text += "; retry in " + roundForHumans(e.RetryAfter).String()
-	}
+
 	if e.Detail != "" {
-		text += ": " + e.Detail
+		parts = append(parts, e.Detail)
 	}
-	if e.Err == nil {
-		return text
+	if e.Err != nil {
+		if cause := e.Err.Error(); !strings.HasSuffix(e.Detail, cause) { // do not say it twice
+			parts = append(parts, cause)
+		}
 	}
-	if cause := e.Err.Error(); !strings.HasSuffix(e.Detail, cause) { // do not say it twice
-		text += ": " + cause
+
+	message := strings.Join(parts, ": ")
+	if e.RetryAfter > 0 {
+		message += "; retry in " + roundForHumans(e.RetryAfter).String()
 	}
-	return text
+	return message
+}
+
+// describeReason returns the reason's message without its prefix. Steps store a hash of some reasons' own messages, which
+// therefore can't be reworded, so their better wording is here.
+func describeReason(err error) string {
+	r, ok := errs.As[reason](err)
+	switch {
+	case !ok:
+		return fmt.Sprint(err)
+	case errors.Is(r, ErrKeyExpired):
+		return "the function already ran, but its outcome expired"
+	case errors.Is(r, ErrResultOmitted):
+		return "the function succeeded, but its result was not stored"
+	default:
+		return string(r)
+	}
 }
 
 // Unwrap returns the reason and the cause.

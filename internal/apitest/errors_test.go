@@ -25,9 +25,16 @@ func TestErrorTextIsOneLine(t *testing.T) {
 		`idem: payments "pay-42": the call was not completed: EOF`: {
 			Reason: idem.ErrStore, Operation: "payments", Key: "pay-42", Err: io.EOF,
 		},
-		`idem: wrong use of the package: say so`: {Reason: idem.ErrConfig, Detail: "say so"},
-		`idem: "a\nb\x00": invalid key`:          {Reason: idem.ErrInvalidKey, Key: "a\nb\x00"},
-		`idem: "` + strings.Repeat("k", 64) + `"…: the lease is lost; retry in 1ms`: {
+		`idem: k: the outcome is unknown (owner: pod-1): another call is running this key; retry in 1s`: {
+			Reason: idem.ErrOutcomeUnknown, Operation: "k", Owner: "pod-1", Detail: "another call is running this key", RetryAfter: time.Second,
+		},
+		`idem: say so`:                       {Reason: idem.ErrConfig, Detail: "say so"},
+		`idem: payments: EOF`:                {Reason: idem.ErrConfig, Operation: "payments", Err: io.EOF},
+		`idem: invalid use or configuration`: {Reason: idem.ErrConfig},
+		`idem: the function already ran, but its outcome expired`:     {Reason: idem.ErrKeyExpired},
+		`idem: the function succeeded, but its result was not stored`: {Reason: idem.ErrResultOmitted},
+		`idem: "a\nb\x00": invalid key`:                               {Reason: idem.ErrInvalidKey, Key: "a\nb\x00"},
+		`idem: "` + strings.Repeat("k", 64) + `"…: the lease was lost; retry in 1ms`: {
 			Reason: idem.ErrLeaseLost, Key: strings.Repeat("k", 10_000), RetryAfter: time.Microsecond,
 		},
 	} {
