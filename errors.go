@@ -273,7 +273,8 @@ func ReplayableSentinel(name string, target error) OperationOption {
 	r.Decode = func(codec.Codec, []byte) (error, error) { return target, nil }
 	r.Check = func(codec.Codec) error {
 		if target == nil || !reflect.TypeOf(target).Comparable() {
-			return fmt.Errorf("ReplayableSentinel(%q): %T is not an error that errors.Is can find: pass an error variable of a package", name, target)
+			return fmt.Errorf("ReplayableSentinel(%q): errors.Is cannot match an error of type %T; "+
+				"pass a package-level error variable", name, target)
 		}
 		return nil
 	}
@@ -314,7 +315,7 @@ var (
 
 func checkReplayable(c codec.Codec, t reflect.Type) error {
 	if t.Kind() == reflect.Interface {
-		return errors.New("an interface cannot be decoded: pass the type of the errors")
+		return errors.New("cannot decode an interface type; pass the concrete error type")
 	}
 	elem := t
 	if t.Kind() == reflect.Pointer {
@@ -322,12 +323,12 @@ func checkReplayable(c codec.Codec, t reflect.Type) error {
 	}
 	if t.Implements(binaryMarshalerType) {
 		if !reflect.PointerTo(elem).Implements(binaryUnmarshalerType) {
-			return errors.New("the type has MarshalBinary but no UnmarshalBinary: add that method")
+			return errors.New("the type has MarshalBinary but no UnmarshalBinary; add that method")
 		}
 		return nil
 	}
 	if elem.Kind() == reflect.Struct && elem.NumField() > 0 && !hasExportedField(elem) {
-		return errors.New("none of its fields is exported: export them, or implement encoding.BinaryMarshaler")
+		return errors.New("the type has no exported fields; export them, or implement encoding.BinaryMarshaler")
 	}
 	if checker, ok := c.(codec.TypeChecker); ok {
 		return checker.CheckType(t)
@@ -349,14 +350,14 @@ func hasExportedField(t reflect.Type) bool {
 func registerReplayable(e outcome.Error) OperationOption {
 	return operationOnlyOption(func(op *Operation) error {
 		if op.guarantee == ExactlyOnce {
-			return errors.New("Replayable: an ExactlyOnce operation stores no failures, because they roll it back: return the failure as a part of the result")
+			return errors.New("Replayable: ExactlyOnce rolls back failures instead of storing them; return the failure as part of the result")
 		}
 		if identity.Blank(e.Name) {
-			return errors.New("Replayable: the name is blank: pass a name that you will not change, because it is stored")
+			return errors.New("Replayable: the name is blank; choose a permanent one, because it is stored")
 		}
 		for _, other := range op.outcomeFormat.Errors {
 			if other.Name == e.Name || other.Type == e.Type && e.Type != nil {
-				return fmt.Errorf("Replayable(%q): another error of the operation has this name or type: leave one out", e.Name)
+				return fmt.Errorf("Replayable(%q): an error with this name or type is already registered", e.Name)
 			}
 		}
 		named := e

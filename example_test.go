@@ -77,7 +77,7 @@ func ExampleWithFingerprint() {
 	}
 	// Output:
 	// <nil>
-	// idem: payments "order-7": the key was used for another request: use a new key for a new request
+	// idem: payments "order-7": the key was used for another request: the fingerprints differ; use a new key for each new request, and keep retries unchanged
 }
 
 // A registry collects a program's operations so that calls can select one by name. Calls without a name use

@@ -105,11 +105,11 @@ func WithFailurePolicy(p FailurePolicy) Option {
 	return settingOption(func(s *settings, op *Operation) error {
 		switch {
 		case op.guarantee != AtLeastOnce:
-			return fmt.Errorf("WithFailurePolicy is for AtLeastOnce, and this operation is %v: leave the option out", op.guarantee)
+			return fmt.Errorf("WithFailurePolicy requires AtLeastOnce, but the operation is %v; remove the option", op.guarantee)
 		case p < PolicyCache || p > PolicyHold:
-			return fmt.Errorf("%v is not a policy: use PolicyCache, PolicyRelease or PolicyHold", p)
+			return fmt.Errorf("invalid failure policy %v; use PolicyCache, PolicyRelease, or PolicyHold", p)
 		case p == PolicyHold && !op.caps.Guarantees.Has(AtMostOnce):
-			return fmt.Errorf("PolicyHold needs a driver that supports AtMostOnce, and %s does not: use another policy or another driver", op.caps.Name)
+			return fmt.Errorf("PolicyHold requires AtMostOnce, which the %s driver does not support; use another policy or driver", op.caps.Name)
 		}
 		s.Policy = engine.Policy(p)
 		return nil

@@ -68,7 +68,7 @@ func (r *reporter) inProgressError(record *driver.ClaimResult) *Error {
 
 func (r *reporter) mismatchError() *Error {
 	e := r.newError(ErrMismatch, nil)
-	e.Detail = "use a new key for a new request"
+	e.Detail = "the fingerprints differ; use a new key for each new request, and keep retries unchanged"
 	return e
 }
 
@@ -129,7 +129,11 @@ func (r *reporter) Notify(ctx context.Context, n engine.Notice) {
 
 	switch {
 	case kind == NoticeWaiting, kind == NoticeTakeover, kind == NoticeRetry, kind == NoticeResumed:
-	case kind != NoticeOutcomeUnknown || r.op.allowLogLine(kind, ""):
+	case kind == NoticeOutcomeUnknown && !r.op.allowLogLine(kind, ""):
+	case kind == NoticeOutcomeUnknown && !r.settings.Reconcile:
+		hint := slog.String("hint", "check whether the function took effect, then run idem resolve")
+		r.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err, hint)
+	default:
 		r.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err)
 	}
 }
@@ -154,7 +158,7 @@ func (r *reporter) refuseIfStrict(ctx context.Context, hazard string) error {
 	if !r.settings.strict {
 		return nil
 	}
-	return r.newError(ErrConfig, errors.New("idem.New and Strict refuse this: "+hazard))
+	return r.newError(ErrConfig, errors.New("idem.New and Strict reject this call: "+hazard))
 }
 
 // reportIgnoredFields reports the parts of a request that its fingerprint does not cover.
@@ -167,24 +171,23 @@ func (r *reporter) reportIgnoredFields(ctx context.Context, ignored []string) {
 // reportUnstoredField sends a notice if the encoding stored lacks a part of value, such as an unexported field.
 func (r *reporter) reportUnstoredField(key driver.Key, t *outcome.Type, value any, stored []byte) {
 	if path := r.op.outcomeFormat.Loss(key, t, value, stored); path != "" {
-		r.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value does not keep "+path+", so a replay differs or fails: "+
-			"export the field, give its type methods that encode and decode all of it, or give the field the tags `json:\"-\" msgpack:\"-\"`")
+		r.reportOnce(context.Background(), engine.NoticeIgnoredField, "the stored value omits "+path+", so a replay differs or fails; "+
+			"export the field, give its type methods that encode and decode all of it, or tag it `json:\"-\" msgpack:\"-\"`")
 	}
 }
 
 // reportUnclassifiedError reports that err is stored although the program has not classified it.
 func (r *reporter) reportUnclassifiedError(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
-	r.reportOnce(ctx, engine.NoticeUnclassified, "idem does not know this error of type "+name+", and stores it as a permanent failure: "+
+	r.reportOnce(ctx, engine.NoticeUnclassified, "unrecognized error of type "+name+" is stored as a permanent failure; "+
 		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
 }
 
 // reportAmbiguousFailure reports that err is not stored, because an earlier run may have caused it.
 func (r *reporter) reportAmbiguousFailure(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
-	r.reportOnce(ctx, engine.NoticeUnclassified, "idem does not store this error of type "+name+
-		", because an earlier run of the key may have had its effect: "+
-		"if the error proves that the request has failed, return idem.Permanent(err), or register it with idem.Replayable")
+	r.reportOnce(ctx, engine.NoticeUnclassified, "error of type "+name+" is not stored because an earlier run may have taken effect; "+
+		"if it proves that the request failed, return idem.Permanent(err) or register it with idem.Replayable")
 }
 
 // sendNotice sends n to the observer. It recovers from a panic there, because the engine still has to store the
@@ -194,7 +197,7 @@ func (op *Operation) sendNotice(ctx context.Context, to Observer, n Notice) {
 		return
 	}
 	if err := outcome.Guard(func() error { to.Notice(ctx, n); return nil }); err != nil {
-		op.log().LogAttrs(ctx, slog.LevelError, "idem: the function Observer.Notice panicked", slog.String("error", err.Error()))
+		op.log().LogAttrs(ctx, slog.LevelError, "idem: Observer.Notice panicked", slog.String("error", err.Error()))
 	}
 }
 
@@ -247,7 +250,7 @@ func (op *Operation) allowLogLine(kind NoticeKind, subject string) bool {
 
 // logOmittedLines logs how many lines with the message a limit left out.
 func (op *Operation) logOmittedLines(message string, omitted int) {
-	op.log().Warn("idem: "+message+": there were too many to log each", slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
+	op.log().Warn("idem: "+message+": too many to log individually", slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
 }
 
 // logRateLimiter returns the limit for the notices of one kind, so that a flood of one kind does not hide another.

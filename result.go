@@ -28,7 +28,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 				return errIfNil("WithCodec", true)
 			}
 			if c.Name() == "" {
-				return fmt.Errorf("WithCodec: the codec %T has no name: its method Name must return one that no other codec uses", c)
+				return fmt.Errorf("WithCodec: codec %T has an empty name; its Name method must return a unique one", c)
 			}
 		}
 		s.codec, s.readCodecs, s.usesOperationCodec = write, slices.Clone(read), false
@@ -45,7 +45,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 func WithMaxResultSize(n int) OperationOption {
 	return operationOnlyOption(func(op *Operation) error {
 		if n < 1 {
-			return fmt.Errorf("WithMaxResultSize(%d): pass a number of bytes above 0", n)
+			return fmt.Errorf("WithMaxResultSize(%d): the size must be at least 1 byte", n)
 		}
 		op.outcomeFormat.MaxResult = n
 		return nil
@@ -73,10 +73,10 @@ func WithTypeName[T any](name string, former ...string) OperationOption {
 	t := outcome.BaseType(reflect.TypeFor[T]())
 	return operationOnlyOption(func(op *Operation) error {
 		if identity.Blank(name) {
-			return fmt.Errorf("WithTypeName[%v]: the name is blank: pass a name that you will not change, because it is stored", t)
+			return fmt.Errorf("WithTypeName[%v]: the name is blank; choose a permanent one, because it is stored", t)
 		}
 		if _, ok := op.typeNames[t]; ok {
-			return fmt.Errorf("WithTypeName[%v]: this option is given twice for the type: leave one out", t)
+			return fmt.Errorf("WithTypeName[%v] was passed more than once", t)
 		}
 		if op.typeNames == nil {
 			op.typeNames = map[reflect.Type][]string{}
@@ -95,7 +95,7 @@ func WithTypeName[T any](name string, former ...string) OperationOption {
 func WithTransforms(t ...codec.Transform) OperationOption {
 	return operationOnlyOption(func(op *Operation) error {
 		if len(t) == 0 || len(t) > envelope.MaxTransforms {
-			return fmt.Errorf("WithTransforms has %d transforms: pass 1 to %d", len(t), envelope.MaxTransforms)
+			return fmt.Errorf("WithTransforms: got %d transforms, want 1 to %d", len(t), envelope.MaxTransforms)
 		}
 		for i, transform := range t {
 			if transform == nil {
@@ -103,7 +103,7 @@ func WithTransforms(t ...codec.Transform) OperationOption {
 			}
 			name := transform.Name()
 			if name == "" || slices.ContainsFunc(t[:i], func(o codec.Transform) bool { return o.Name() == name }) {
-				return fmt.Errorf("WithTransforms: %T has the name %q: each transform needs its own name", transform, name)
+				return fmt.Errorf("WithTransforms: %T is named %q, but each transform needs a unique, nonempty name", transform, name)
 			}
 		}
 		op.outcomeFormat.Transforms = slices.Clone(t)
@@ -161,9 +161,9 @@ func (s *settings) codecForResult(o *envelope.Outcome, t *outcome.Type) (codec.C
 	match := t.Match(o.Name)
 	switch {
 	case match == outcome.Other:
-		return nil, match, fmt.Errorf("the stored result has the type %s, but the call returns a %s", o.Name, t.Name)
+		return nil, match, fmt.Errorf("the stored result has type %s, but the call returns %s", o.Name, t.Name)
 	case !ok:
-		return nil, match, fmt.Errorf("the result was stored with the codec %q: add it to WithCodec", o.Codec)
+		return nil, match, fmt.Errorf("the result was stored with the %q codec; add it to WithCodec", o.Codec)
 	}
 	return c, match, nil
 }
@@ -212,7 +212,7 @@ func (c outcomeCoder) encodeResultOrFailure(key driver.Key, value any, failure e
 	}
 	if err != nil {
 		c.Notify(context.Background(), engine.Notice{
-			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the outcome cannot be encoded, so only the success is stored: %w", err),
+			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the result cannot be encoded, so the success is stored without it: %w", err),
 		})
 	}
 	return stored
@@ -223,11 +223,11 @@ func (c outcomeCoder) encodeResultOrFailure(key driver.Key, value any, failure e
 func (c outcomeCoder) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, error) {
 	switch {
 	case o.action != driver.ResolveCompleted:
-		return o, errors.New("the outcome is empty: use Succeeded, Failed or NotRun")
+		return o, errors.New("the outcome is empty; use Succeeded, Failed, or NotRun")
 	case o.err != nil && classifyNestedCallError(o.err) != KindUnknown:
-		return o, fmt.Errorf("Failed: this error of idem says nothing about how the function ended: find that out, and record it: %w", o.err)
+		return o, fmt.Errorf("Failed: record how the function really ended, which idem's own error does not show: %w", o.err)
 	case o.err == nil && o.value == nil:
-		return o, errors.New("Failed(nil): pass the error of the function, or use Succeeded")
+		return o, errors.New("Failed: the error must not be nil; pass the function's error, or use Succeeded")
 	}
 
 	result, err := c.adaptOutcome(key, o)
@@ -265,7 +265,7 @@ func (c outcomeCoder) encodeOutcome(key driver.Key, o Outcome, want *outcome.Typ
 		return nil, err
 	}
 	if want != nil && !want.Has(found.Name) {
-		return nil, fmt.Errorf("Succeeded has a value of type %s, but the call returns a %s", found.Name, want.Name)
+		return nil, fmt.Errorf("Succeeded was passed a value of type %s, but the call returns %s", found.Name, want.Name)
 	}
 
 	value := reflect.New(t)
@@ -279,8 +279,8 @@ func (c outcomeCoder) encodeOutcome(key driver.Key, o Outcome, want *outcome.Typ
 	return stored, err
 }
 
-var errOutcomeTooLarge = errors.New("the value of Succeeded is larger than WithMaxResultSize or the store allows, " +
-	"so only the success is stored, and duplicates get ErrResultOmitted")
+var errOutcomeTooLarge = errors.New("the value passed to Succeeded exceeds WithMaxResultSize or the store's limit, " +
+	"so the success is stored without it and duplicates receive ErrResultOmitted")
 
 // replay decodes a stored outcome.
 func (c outcomeCoder) replay(ctx context.Context, w anyTask, key driver.Key, record *driver.ClaimResult) error {
@@ -344,8 +344,8 @@ func (c outcomeCoder) decodeResult(ctx context.Context, w anyTask, reader codec.
 			return err
 		}
 
-		text := "the stored result has a value in the field " + quoteTruncated(dropped) + ", which " + c.storedResultType.Name + " does not have, " +
-			"and another field was not stored: if the field was renamed, name it in the tag of the new one, as in `msgpack:\",alias:Old\"` or `json:\"old\"`"
+		text := "the stored result has field " + quoteTruncated(dropped) + ", which " + c.storedResultType.Name + " lacks, " +
+			"and is missing another; if you renamed the field, put its old name in a tag such as `msgpack:\",alias:Old\"` or `json:\"old\"`"
 		if strict {
 			return errors.New(text)
 		}

@@ -106,7 +106,7 @@ func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error
 	})
 	if err != nil {
 		e := c.newError(ErrInProgress, err)
-		e.Detail = "the key has an unfinished call, which is left to a process that can read its input"
+		e.Detail = "this process cannot read the unfinished call's input, so one that can must finish it"
 		return e
 	}
 
@@ -116,7 +116,7 @@ func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error
 		own.Set(first.Elem())
 	default:
 		e := c.mismatchError()
-		e.Detail = "the key has an unfinished call with another input: " + e.Detail
+		e.Detail = "an unfinished call has this key and a different input; use a new key for each new request, and keep retries unchanged"
 		return e
 	}
 	c.wrapInfo.inputErr = nil

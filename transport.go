@@ -19,7 +19,7 @@ import (
 // [Wrap] performs this check automatically.
 func CheckResultType[T any](op *Operation) error {
 	if !op.isValid() {
-		return configError("", "the operation is nil or was not made by New or NewOperation: make one")
+		return configError("", "the operation is nil or was not created by idem.New")
 	}
 	if _, err := op.resultType(reflect.TypeFor[T](), &op.defaults); err != nil {
 		return configError(op.alias, "%w", err)
@@ -67,7 +67,7 @@ func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 // intended for transport authors, and returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
 	if !op.isValid() || f == nil {
-		return configError("", "AdaptOutcomes needs an operation that was made by New or NewOperation, and an adapter")
+		return configError("", "AdaptOutcomes requires an operation created by idem.New and a non-nil adapter")
 	}
 	op.setScopeFuncInfo(scope, scopeFuncInfo{outcomeAdapter: f})
 	return nil
@@ -142,7 +142,7 @@ func (b transportOperation) Backlogs(ctx context.Context) (all []bridge.Backlog,
 		}
 		store, ok := driver.As[driver.Resumer](b.op.driver)
 		if !ok || !b.op.caps.Features.Has(driver.FeatureCount) {
-			return nil, fmt.Errorf("the driver %s lacks driver.FeatureCount: %w", b.op.caps.Name, errors.ErrUnsupported)
+			return nil, fmt.Errorf("the %s driver lacks driver.FeatureCount: %w", b.op.caps.Name, errors.ErrUnsupported)
 		}
 		res, err := store.Unfinished(ctx, driver.UnfinishedParams{Scope: f.Scope, Limit: 1, Count: true})
 		if err != nil {
@@ -199,5 +199,5 @@ func keyForOutgoingRequest(ctx context.Context) (string, error) {
 	return "", c.refuseIfStrict(ctx, randomKeyHazardText)
 }
 
-const randomKeyHazardText = "a client of idem sends a random key from inside a run, so the other service acts again in the next run: " +
-	"pass the context of the request through idem.ContextWithPurpose"
+const randomKeyHazardText = "an idem client's request has no purpose, so each run sends a random key and the other service repeats the " +
+	"effect; wrap the request's context with idem.ContextWithPurpose"

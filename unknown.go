@@ -59,7 +59,7 @@ type UnknownOutcome struct {
 func (op *Operation) Unknown(ctx context.Context) iter.Seq2[UnknownOutcome, error] {
 	return func(yield func(UnknownOutcome, error) bool) {
 		if !op.isValid() {
-			yield(UnknownOutcome{}, configError("", "Unknown: the operation is nil or was not made by New or NewOperation"))
+			yield(UnknownOutcome{}, configError("", "Unknown: the operation is nil or was not created by idem.New"))
 			return
 		}
 		space := identity.NewKeySpace(op.keySpace)

@@ -10,19 +10,19 @@ import (
 func (p ClaimParams) Validate() error {
 	switch {
 	case p.Lease <= 0:
-		return invalid("the lease is %v, but must be above 0", p.Lease)
+		return invalid("the lease is %v, but must be positive", p.Lease)
 	case p.OnLapse != TakeOver && p.OnLapse != Uncertain:
 		return invalid("OnLapse is %v, but must be TakeOver or Uncertain", p.OnLapse)
 	case p.OnLapse == Uncertain && p.Retention <= 0:
-		return invalid("the retention is %v, but must be above 0", p.Retention)
+		return invalid("the retention is %v, but must be positive", p.Retention)
 	case p.Tombstone < 0:
-		return invalid("the tombstone is %v, but must not be below 0", p.Tombstone)
+		return invalid("the tombstone is %v, but must not be negative", p.Tombstone)
 	case p.Guarantee < AtLeastOnce || p.Guarantee > ExactlyOnce:
-		return invalid("the guarantee is %v, which is unknown", p.Guarantee)
+		return invalid("unknown guarantee %v", p.Guarantee)
 	case p.Format < 1:
-		return invalid("the format is %d, but must be 1 or higher", p.Format)
+		return invalid("the format is %d, but must be at least 1", p.Format)
 	case len(p.Owner) > MaxOwner:
-		return invalid("the owner has %d bytes, but may have up to %d", len(p.Owner), MaxOwner)
+		return invalid("the owner is %d bytes long, but the limit is %d", len(p.Owner), MaxOwner)
 	case len(p.Input) > 0 && p.Guarantee == ExactlyOnce:
 		return invalid("an %v claim must not have an input", p.Guarantee)
 	}
@@ -33,9 +33,9 @@ func (p ClaimParams) Validate() error {
 func (p CompleteParams) Validate() error {
 	switch {
 	case p.To != StateCompleted && p.To != StateUncertain:
-		return invalid("a claim cannot be completed to %v, only to Completed or Uncertain", p.To)
+		return invalid("To is %v, but must be Completed or Uncertain", p.To)
 	case (p.To == StateCompleted) != (len(p.Outcome) > 0):
-		return invalid("the outcome has %d bytes: it must be empty for Uncertain, and only for that", len(p.Outcome))
+		return invalid("the outcome is %d bytes long, but must be empty for Uncertain and nonempty for Completed", len(p.Outcome))
 	case p.NotBegun && p.To != StateUncertain:
 		return invalid("NotBegun is set for %v, but is only allowed for Uncertain", p.To)
 	case p.Step != nil && p.To != StateCompleted:
@@ -43,7 +43,7 @@ func (p CompleteParams) Validate() error {
 	case p.Unfinished && p.To != StateUncertain:
 		return invalid("Unfinished is set for %v, but is only allowed for Uncertain", p.To)
 	case p.Format < 1:
-		return invalid("the format is %d, but must be 1 or higher", p.Format)
+		return invalid("the format is %d, but must be at least 1", p.Format)
 	}
 	if err := validLife(p.Retention, p.Tombstone); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (p CompleteParams) Validate() error {
 // Validate returns an error that wraps [ErrInvalid] if the parameters are not valid.
 func (p ReleaseParams) Validate() error {
 	if p.Keep < 0 {
-		return invalid("Keep is %v, but must not be below 0", p.Keep)
+		return invalid("Keep is %v, but must not be negative", p.Keep)
 	}
 	return validOwner(p.Key, p.Token)
 }
@@ -62,7 +62,7 @@ func (p ReleaseParams) Validate() error {
 // Validate returns an error that wraps [ErrInvalid] if the parameters are not valid.
 func (p RenewParams) Validate() error {
 	if p.Lease <= 0 {
-		return invalid("the lease is %v, but must be above 0", p.Lease)
+		return invalid("the lease is %v, but must be positive", p.Lease)
 	}
 	return validOwner(p.Key, p.Token)
 }
@@ -72,7 +72,7 @@ func (p ResolveParams) Validate() error {
 	switch p.Action {
 	case ResolveCompleted:
 		if len(p.Outcome) == 0 {
-			return invalid("ResolveCompleted needs an outcome")
+			return invalid("ResolveCompleted requires an outcome")
 		}
 		if err := validLife(p.Retention, p.Tombstone); err != nil {
 			return err
@@ -83,14 +83,14 @@ func (p ResolveParams) Validate() error {
 		}
 	case ResolveGiveUp:
 		if p.From != StateClaimed && p.From != StateUncertain && p.From != StateReleased {
-			return invalid("ResolveGiveUp needs a From of Claimed, Uncertain or Released, not %v", p.From)
+			return invalid("ResolveGiveUp requires From to be Claimed, Uncertain, or Released, not %v", p.From)
 		}
 	case ResolveNotRun, ResolveForget, ResolveDiscard, ResolveErase:
 	default:
-		return invalid("the action is %v, which is unknown", p.Action)
+		return invalid("unknown action %v", p.Action)
 	}
 	if p.Format < 1 {
-		return invalid("the format is %d, but must be 1 or higher", p.Format)
+		return invalid("the format is %d, but must be at least 1", p.Format)
 	}
 	return validKey(p.Key)
 }
@@ -99,9 +99,9 @@ func (p ResolveParams) Validate() error {
 func (p PostponeParams) Validate() error {
 	switch {
 	case p.For <= 0:
-		return invalid("For is %v, but must be above 0", p.For)
+		return invalid("For is %v, but must be positive", p.For)
 	case p.Format < 1:
-		return invalid("the format is %d, but must be 1 or higher", p.Format)
+		return invalid("the format is %d, but must be at least 1", p.Format)
 	}
 	return validKey(p.Key)
 }
@@ -109,9 +109,9 @@ func (p PostponeParams) Validate() error {
 func validLife(retention, tombstone time.Duration) error {
 	switch {
 	case retention <= 0:
-		return invalid("the retention is %v, but must be above 0", retention)
+		return invalid("the retention is %v, but must be positive", retention)
 	case tombstone < 0:
-		return invalid("the tombstone is %v, but must not be below 0", tombstone)
+		return invalid("the tombstone is %v, but must not be negative", tombstone)
 	}
 	return nil
 }
@@ -125,7 +125,7 @@ func validOwner(k Key, t Token) error {
 
 func validKey(k Key) error {
 	if k.Scope == "" || k.ID == "" || len(k.Scope) > MaxKeyPart || len(k.ID) > MaxKeyPart {
-		return invalid("the key has a scope of %d bytes and an ID of %d bytes, but each must have 1 to %d",
+		return invalid("the key's scope and ID are %d and %d bytes long, but each must be 1 to %d bytes",
 			len(k.Scope), len(k.ID), MaxKeyPart)
 	}
 	return nil

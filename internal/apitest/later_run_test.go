@@ -341,7 +341,7 @@ func TestFailureOfLaterSaysIfNoResumeRuns(t *testing.T) {
 		synctest.Wait()
 		testenv.Must(t, o.publish(t.Context(), "beside"))
 		o.want(t)
-		if hints := log.Lines("Resume does not run"); len(hints) != 1 || !strings.Contains(hints[0], "alone") || len(log.Lines("beside")) != 1 {
+		if hints := log.Lines("Resume is not running"); len(hints) != 1 || !strings.Contains(hints[0], "alone") || len(log.Lines("beside")) != 1 {
 			t.Errorf("got the log %q, want the hint only for the first call", log.Lines())
 		}
 	})

@@ -52,7 +52,7 @@ func TestOnlyTheCallThatLeavesAnOutcomeUnknownSaysSo(t *testing.T) {
 		t.Error("the retry has not run, and has LeftUnknown")
 	}
 
-	want := fmt.Sprintf(`operation=payments key=order-7 fence=%d error="context deadline exceeded"`, first.Fence)
+	want := fmt.Sprintf(`operation=payments key=order-7 fence=%d error="context deadline exceeded" hint="check whether the function took effect`, first.Fence)
 	if lines := log.Lines(); len(lines) != 1 || !strings.Contains(lines[0], want) || strings.Contains(lines[0], "acme") {
 		t.Errorf("got the log %q, want one line with %s, and without the scope", lines, want)
 	}
@@ -68,8 +68,8 @@ func TestUnknownOutcomeIsLoggedWithItsCause(t *testing.T) {
 			run, _ := idem.FromContext(ctx)
 			return run.DoNotRecord()
 		},
-		"has panicked": func(context.Context) error { panic("a bug") },
-		"<nil>":        func(context.Context) error { return (*fs.PathError)(nil) }, // its method Error panics
+		"panicked": func(context.Context) error { panic("a bug") },
+		"<nil>":    func(context.Context) error { return (*fs.PathError)(nil) }, // its method Error panics
 	} {
 		var log testenv.Log
 		op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), idem.Strict())

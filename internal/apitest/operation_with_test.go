@@ -56,9 +56,9 @@ func TestWrongOptionsOfWithAreRefused(t *testing.T) {
 	t.Parallel()
 	op := newOperation(t, idem.AtLeastOnce)
 	for want, opts := range map[string][]idem.Option{
-		"must not be nil":     {nil},
-		"was the unit":        {idem.WithRetention(5)},
-		"is longer than With": {idem.WithLeaseTTL(2 * time.Hour)},
+		"must not be nil":      {nil},
+		"did you mean":         {idem.WithRetention(5)},
+		"exceeds WithMaxLease": {idem.WithLeaseTTL(2 * time.Hour)},
 	} {
 		if _, err := op.With(opts...); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %q", err, want)

@@ -189,16 +189,16 @@ func TestWrongReplayablesAreRefused(t *testing.T) {
 		}
 	}
 	refused("blank", idem.Replayable[*declinedError](" "))
-	refused("has this name or type", idem.Replayable[*declinedError]("a"), idem.Replayable[stockError]("a"))
-	refused("has this name or type", idem.Replayable[stockError]("a"), idem.Replayable[stockError]("b"))
+	refused("this name or type is already registered", idem.Replayable[*declinedError]("a"), idem.Replayable[stockError]("a"))
+	refused("this name or type is already registered", idem.Replayable[stockError]("a"), idem.Replayable[stockError]("b"))
 	refused("an interface", idem.Replayable[error]("a"))
 	refused("an interface", idem.Replayable[interface {
 		error
 		json.Marshaler
 	}]("a"))
 	refused("cannot be stored", idem.Replayable[secretiveError]("a"))
-	refused("none of its fields is exported", idem.Replayable[secretive]("a"))
-	refused("pass an error variable", idem.ReplayableSentinel("a", nil))
+	refused("has no exported fields", idem.Replayable[secretive]("a"))
+	refused("pass a package-level error variable", idem.ReplayableSentinel("a", nil))
 	if _, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, replayables()...); err == nil {
 		t.Error("an ExactlyOnce operation accepts replayable errors")
 	}

@@ -71,9 +71,9 @@ func TestResolveRefusesAKeyWithoutAnUnknownOutcome(t *testing.T) {
 	other := rec
 	other.Fence++
 	for says, err := range map[string]error{
-		"look at it again":            op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(other)),
+		"inspect it again":            op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(other)),
 		"no record found":             op.Resolve(t.Context(), "pay-43", idem.NotRun()),
-		"Failed(nil)":                 op.Resolve(t.Context(), "pay-42", idem.Failed(nil)),
+		"the error must not be nil":   op.Resolve(t.Context(), "pay-42", idem.Failed(nil)),
 		"the outcome is empty":        op.Resolve(t.Context(), "pay-42", idem.Outcome{}),
 		"the record is empty":         op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(idem.Record{})),
 		"cannot be stored":            op.Resolve(t.Context(), "pay-42", idem.Succeeded(make(chan int))),
@@ -154,7 +154,7 @@ func TestResolvedResultThatIsLeftOutIsLogged(t *testing.T) {
 	_, _ = idem.Execute(t.Context(), "pay-42", timesOut, idem.On(op))
 
 	testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded(strings.Repeat("x", 200))))
-	if !strings.Contains(log.String(), "only the success is stored") {
+	if !strings.Contains(log.String(), "the success is stored without it") {
 		t.Errorf("got the log %q, want a line on the result", log.String())
 	}
 	_, err := idem.Execute(t.Context(), "pay-42", timesOut, idem.On(op))

@@ -243,7 +243,7 @@ func runSaga(t *testing.T, fn func(context.Context, *saga) error, form returnFor
 		last, err := payOut(t.Context(), "k")
 		got.Last = toldAfter(err)
 		got.KeyEnds = last.Replayed
-		got.Hazard = log.Lines("idem: hazard", "is never repeated") != nil
+		got.Hazard = log.Lines("idem: hazard", "is never retried") != nil
 	})
 	return got
 }

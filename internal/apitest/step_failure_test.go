@@ -222,7 +222,7 @@ func TestFallbackFromAStepThatAnEarlierRunBeganIsReported(t *testing.T) {
 		_ = j.step(ctx, "first provider", errDeclined)
 		return j.step(ctx, "second provider", nil)
 	}))
-	if len(hazards) != 1 || !strings.Contains(hazards[0], "an earlier run had begun") {
+	if len(hazards) != 1 || !strings.Contains(hazards[0], "an earlier run also started") {
 		t.Errorf("got the hazards %q", hazards)
 	}
 }

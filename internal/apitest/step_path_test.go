@@ -114,7 +114,7 @@ func TestStepCanceledWithAnotherStepsDeclineIsAHazard(t *testing.T) {
 			if !errors.Is(err, errDeclined) {
 				t.Errorf("got %v, want the decline", err)
 			}
-			if got := log.Lines("idem: hazard", "is never repeated") != nil; got != c.hazard {
+			if got := log.Lines("idem: hazard", "is never retried") != nil; got != c.hazard {
 				t.Errorf("the hazard was reported: %v, want %v", got, c.hazard)
 			}
 		})

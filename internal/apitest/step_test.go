@@ -277,9 +277,9 @@ func TestWrongStepsAreRefused(t *testing.T) {
 	err := idem.Do(t.Context(), "trip", func(ctx context.Context) error {
 		leaked = ctx //nolint:fatcontext // the test uses the context after the run
 		_, err := idem.Step(ctx, "a", one)
-		says["runs twice in this run"] = testenv.ErrorOf(idem.Step(ctx, "a", one))
-		says["say what the step does"] = testenv.ErrorOf(idem.Step(ctx, " ", one))
-		says[`the function of the step "b" must not be nil`] = testenv.ErrorOf(idem.Step[int](ctx, "b", nil))
+		says["called twice in one run"] = testenv.ErrorOf(idem.Step(ctx, "a", one))
+		says["name is blank"] = testenv.ErrorOf(idem.Step(ctx, " ", one))
+		says[`step "b": the function must not be nil`] = testenv.ErrorOf(idem.Step[int](ctx, "b", nil))
 		says["cannot be stored"] = testenv.ErrorOf(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
 		return err
 	}, idem.On(op))
@@ -317,7 +317,7 @@ func TestFailedStepCanBeTriedAgainInTheSameRun(t *testing.T) {
 			return n, err
 		}, idem.On(op))
 		want := map[idem.Guarantee]int{idem.AtLeastOnce: 1, idem.AtMostOnce: 1, idem.ExactlyOnce: 3}[g]
-		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), "runs twice") || got != 3 || tries != 3 || inner != want {
+		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), "called twice") || got != 3 || tries != 3 || inner != want {
 			t.Errorf("%v: %d, %v; %d tries, the inner step ran %d times", g, got, err, tries, inner)
 		}
 	}

@@ -199,7 +199,7 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 						}
 						continue
 					}
-					wantRefusal(t, err, "WithOuterScope", "WithUniqueKeys")
+					wantRefusal(t, err, "has no scope", "protect-a-function.md#calls-inside-a-handler")
 					if res.Recorded {
 						t.Error("the refusal is stored, so the corrected program cannot answer the request")
 					}
@@ -230,7 +230,7 @@ func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
 	}
 
 	_, err := pay()
-	wantRefusal(t, err, "WithUniqueKeys", "JoinKey")
+	wantRefusal(t, err, "has no scope", "protect-a-function.md#calls-inside-a-handler")
 	if published.Load() != 0 {
 		t.Errorf("got %d events before the refusal, want 0", published.Load())
 	}

@@ -71,15 +71,15 @@ func TestWrapRefusesWrongArguments(t *testing.T) {
 	key := idem.KeyFunc[command](func(c command) (string, error) { return c.OrderID, nil })
 	fn := func(context.Context, command) (int, error) { return 0, nil }
 	for says, err := range map[string]error{
-		"the operation is nil":      testenv.ErrorOf(idem.Wrap(nil, "pay", key, fn)),
-		"the name is blank":         testenv.ErrorOf(idem.Wrap(op, " ", key, fn)),
-		"use KeyOf":                 testenv.ErrorOf(idem.Wrap(op, "pay", nil, fn)),
-		"the function is nil":       testenv.ErrorOf(idem.Wrap[command, int](op, "pay", key, nil)),
-		"leave out On and":          testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.On(op))),
-		"leave out On and the":      testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.Alias("payments"))),
-		"was the unit forgot":       testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.WithLeaseTTL(30))),
-		"an option must not be nil": testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, nil)),
-		"chan int cannot be st":     testenv.ErrorOf(idem.Wrap(op, "pay", key, func(context.Context, command) (chan int, error) { return make(chan int), nil })),
+		"the operation is nil":          testenv.ErrorOf(idem.Wrap(nil, "pay", key, fn)),
+		"the name is blank":             testenv.ErrorOf(idem.Wrap(op, " ", key, fn)),
+		"use KeyOf":                     testenv.ErrorOf(idem.Wrap(op, "pay", nil, fn)),
+		"the function must not be nil":  testenv.ErrorOf(idem.Wrap[command, int](op, "pay", key, nil)),
+		"remove the On or Alias":        testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.On(op))),
+		"remove the On or Alias option": testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.Alias("payments"))),
+		"did you mean":                  testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, idem.WithLeaseTTL(30))),
+		"an option must not be nil":     testenv.ErrorOf(idem.Wrap(op, "pay", key, fn, nil)),
+		"chan int cannot be st":         testenv.ErrorOf(idem.Wrap(op, "pay", key, func(context.Context, command) (chan int, error) { return make(chan int), nil })),
 	} {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)
@@ -120,7 +120,7 @@ func TestKeyFunctionThatReturnsAnUnsetIDIsAHazard(t *testing.T) {
 		testenv.Must(t, errors.Join(testenv.ErrorOf(charge(t.Context(), id)), announce(t.Context(), id)))
 	}
 	testenv.Must(t, op.Drain(t.Context()))
-	if len(log.Lines()) != 2 || len(log.Lines("hazard", "never set", nilUUID)) != 2 {
+	if len(log.Lines()) != 2 || len(log.Lines("hazard", "returned an unset ID", nilUUID)) != 2 {
 		t.Errorf("got the log %q, want one hazard with the nil UUID for each function", log.Lines())
 	}
 }

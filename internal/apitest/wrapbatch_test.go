@@ -245,11 +245,11 @@ func TestWrongBatchIsRefused(t *testing.T) {
 	op := stores.Operation(t, "orders", spy.New(t), idem.AtLeastOnce)
 	fn := func(_ context.Context, i int) (int, error) { return i, nil }
 	for says, err := range map[string]error{
-		"the operation is nil":    onlyErr(idem.WrapBatch(nil, "charge", intKey, fn)),
-		"the name is blank":       onlyErr(idem.WrapBatch(op, "", intKey, fn)),
-		"the key function is nil": onlyErr(idem.WrapBatch(op, "charge", nil, fn)),
-		"the function is nil":     onlyErr(idem.WrapBatch[int, int](op, "charge", intKey, nil)),
-		"was the unit":            onlyErr(idem.WrapBatch(op, "charge", intKey, fn, idem.WithWait(5))),
+		"the operation is nil":             onlyErr(idem.WrapBatch(nil, "charge", intKey, fn)),
+		"the name is blank":                onlyErr(idem.WrapBatch(op, "", intKey, fn)),
+		"the key function must not be nil": onlyErr(idem.WrapBatch(op, "charge", nil, fn)),
+		"the function must not be nil":     onlyErr(idem.WrapBatch[int, int](op, "charge", intKey, nil)),
+		"did you mean":                     onlyErr(idem.WrapBatch(op, "charge", intKey, fn, idem.WithWait(5))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

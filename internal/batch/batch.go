@@ -194,8 +194,8 @@ func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
 func (b *Batcher[T]) sendAndRecover(ctx context.Context, g *pendingBatch[T]) {
 	defer func() {
 		if cause := recover(); cause != nil && !b.disabled.Swap(true) {
-			b.Log.Logger().ErrorContext(ctx, "idem: a shared request has panicked, so calls now send their own: "+
-				"let the hooks of the client accept a context without values", "panic", cause, "stack", string(debug.Stack()))
+			b.Log.Logger().ErrorContext(ctx, "idem: a batched request panicked, so batching is now off",
+				"hint", "make the client's hooks accept a context without values", "panic", cause, "stack", string(debug.Stack()))
 		}
 	}()
 	if !b.disabled.Load() {

@@ -57,7 +57,7 @@ const (
 
 // ErrErrorResult stands for the result of an MCP tool that only sets IsError. The program cannot declare this error, so
 // idem.Strict does not ask for that, and neither does the log.
-var ErrErrorResult = errors.New("the tool has returned an error result")
+var ErrErrorResult = errors.New("the tool returned an error result")
 
 // ErrStuckCall is wrapped by the error of a notice about a resumable call that keeps failing. idemotel counts these notices
 // separately from the repeated failures of messages and jobs.

@@ -59,7 +59,7 @@ func check(data []byte) error {
 	if err := json.Unmarshal(data, &v); err != nil {
 		return err
 	}
-	return errors.New("this is not a JSON document")
+	return errors.New("invalid JSON document")
 }
 
 // writer writes the canonical form of a valid document. It writes the members
@@ -89,7 +89,7 @@ func (w *writer) measure() error {
 			i = w.stringEnd(i) - 1
 		case '{', '[':
 			if open = append(open, len(w.inner)); len(open) > maxDepth {
-				return fmt.Errorf("nested more than %d deep", maxDepth)
+				return fmt.Errorf("nested more than %d levels deep", maxDepth)
 			}
 			w.inner = append(w.inner, container{})
 		case '}', ']':
@@ -167,7 +167,7 @@ func (w *writer) object(i, n int) error {
 	for i, m := range members {
 		if i > 0 {
 			if bytes.Equal(m.name, members[i-1].name) {
-				return fmt.Errorf("the member %q occurs twice", m.name)
+				return fmt.Errorf("duplicate member %q", m.name)
 			}
 			w.dst = append(w.dst, ',')
 		}

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-var errInvalidUTF8 = errors.New("the document contains text that is not valid UTF-8")
+var errInvalidUTF8 = errors.New("the document contains invalid UTF-8")
 
 // HidesText reports whether a document that [encoding/json.Marshal] has written
 // contains text that was not valid UTF-8. Marshal replaces such bytes by the

@@ -14,9 +14,9 @@ import (
 )
 
 var (
-	errUnobservableCommit = errors.New("the context carries a transaction that the program has begun, so idem cannot see its commit: " +
-		"call AfterCommit when that transaction has ended, with the context that it began with")
-	errRolledBack = errors.New("the transaction of the context was not committed")
+	errUnobservableCommit = errors.New("idem cannot see when your own transaction commits; " +
+		"call AfterCommit after the transaction ends, with the context that it began with")
+	errRolledBack = errors.New("the context's transaction was not committed")
 )
 
 // commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has a separate list,
@@ -125,7 +125,7 @@ func AfterCommit(ctx context.Context, f func(context.Context)) error {
 // recoverCommitHookPanic recovers from a panic in a commit hook, and reports it. The call still succeeds.
 func recoverCommitHookPanic(ctx context.Context) {
 	if value := recover(); value != nil {
-		err := fmt.Errorf("a function of AfterCommit has panicked: %v\n%s", value, debug.Stack())
+		err := fmt.Errorf("an AfterCommit function panicked: %v\n%s", value, debug.Stack())
 		FromContext(ctx).Task.Notify(ctx, Notice{Kind: NoticeTransaction, Err: err})
 	}
 }
@@ -174,7 +174,7 @@ func (e *Engine) resolveCommitHooksAfterError(ctx context.Context, task Task, cl
 
 		after.discard()
 		if err != nil {
-			err = fmt.Errorf("it is not known whether the transaction was committed, so its functions of AfterCommit do not run: %w", err)
+			err = fmt.Errorf("the transaction may or may not have committed, so its AfterCommit functions will not run: %w", err)
 			task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Err: err})
 		}
 	})

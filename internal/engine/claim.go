@@ -95,7 +95,7 @@ func (e *Engine) renewIfHalfExpired(ctx context.Context, claim *driver.ClaimPara
 	if claim.OnLapse == driver.Uncertain && !time.Now().Before(end) {
 		// The expired lease made the outcome unknown, so somebody may already have resolved the key as not
 		// run.
-		return end, &Problem{Reason: StoreFailed, Detail: "the reply of the store came after the end of the lease: raise WithLeaseTTL"}
+		return end, &Problem{Reason: StoreFailed, Detail: "the store responded after the lease expired; raise WithLeaseTTL"}
 	}
 	sent := time.Now()
 	res, err := e.timeLimited.Renew(wait.WithReplyTimeout(ctx, max(claim.Lease/2, wait.ReplyTimeoutFor(claim.Lease, 1))),
@@ -104,7 +104,7 @@ func (e *Engine) renewIfHalfExpired(ctx context.Context, claim *driver.ClaimPara
 		return end, StoreProblem(ctx, err)
 	}
 	if end = sent.Add(res.LeaseLeft); time.Until(end) < claim.Lease/2 {
-		return end, &Problem{Reason: StoreFailed, Detail: "the store takes longer than half a lease to reply: raise WithLeaseTTL"}
+		return end, &Problem{Reason: StoreFailed, Detail: "the store took more than half the lease to respond; raise WithLeaseTTL"}
 	}
 	return end, nil
 }

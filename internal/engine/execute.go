@@ -25,7 +25,7 @@ func (e *Engine) Execute(ctx context.Context, c *Call) (Answer, error) {
 // execute finds the answer in the cache, gets it from another call of the key in this process, or asks the store.
 func (e *Engine) execute(ctx context.Context, c *Call) (Answer, error) {
 	if ctx.Err() != nil {
-		return Answer{}, contextEndedProblem(ctx, StoreFailed, "the context ended before the call")
+		return Answer{}, contextEndedProblem(ctx, StoreFailed, "the context was done before the call began")
 	}
 	if e.cache != nil {
 		if record, ok := e.cache.Get(c.Key); ok {

@@ -149,7 +149,7 @@ func (e *Engine) writeLastFailure(ctx context.Context, claim driver.ClaimParams,
 	return err
 }
 
-var errLastFailureBusy = errors.New("another run is writing about the same call")
+var errLastFailureBusy = errors.New("another run is updating this job's last error")
 
 // KeepsLastFailures reports whether the driver can do all that [Engine.WriteLastFailure] needs.
 func (e *Engine) KeepsLastFailures() bool {
@@ -167,7 +167,7 @@ func (e *Engine) storeDeadLetterInput(ctx context.Context, c *Call, granted *dri
 	}
 	err := e.WriteLastFailure(ctx, c.Key, &LastFailure{Fence: granted.Fence, Input: granted.Input}, life)
 	if err != nil {
-		err = fmt.Errorf("the input of the dead letter could not be kept, so the call will run again: %w", err)
+		err = fmt.Errorf("could not save the dead letter's input, so the job will run again: %w", err)
 		c.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: granted.Fence, Attempt: granted.Attempt, Err: err})
 	}
 	return err == nil

@@ -34,7 +34,7 @@ func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer
 	res, err := Once(postponeCtx, resumer.Postpone, p)
 	if err != nil || !res.Postponed {
 		a.Ran = false
-		detail := fmt.Sprintf("this run has failed (%v), but an earlier one may have had its effect, and Resume may still finish the call", failure)
+		detail := fmt.Sprintf("this run failed (%v), but an earlier one may have taken effect, and Resume may still finish the call", failure)
 		return a, &Problem{Reason: OutcomeUnknown, RetryAfter: defaultRetryAfter, Detail: detail, Err: err}
 	}
 
@@ -42,5 +42,5 @@ func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer
 	return a, failure
 }
 
-var errAwaitingCallerRetry = errors.New("the caller has received a failure, although an earlier run may have had its effect: " +
+var errAwaitingCallerRetry = errors.New("the caller received a failure, but an earlier run may have taken effect; " +
 	"the call stays unfinished until it is retried or resolved")

@@ -45,11 +45,12 @@ func (r *Run) reconcile() (runResult, error) {
 
 	switch {
 	case found.Err != nil:
-		return runResult{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "WithReconcile could not find out what happened", Err: found.Err}
+		return runResult{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "the reconciler could not determine what " +
+			"happened", Err: found.Err}
 	case !found.NotRun:
 		return runResult{ending: Resolved, outcome: found.Outcome, failure: found.Failure, retention: retention}, nil
 	case r.Err() != nil || r.leaseIsOver(): // another call may also have reconciled the key, and run the function
-		detail := "the lease or the context ended before the function ran"
+		detail := "the lease expired or the context was done before the function started"
 		return runResult{ending: NotStarted}, &Problem{Reason: StoreFailed, Detail: detail, Err: context.Cause(r)}
 	}
 	return runResult{ending: NotStarted}, r.Retain(retention)

@@ -44,7 +44,8 @@ func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver
 			continue
 		}
 		if try == maxScheduleTries || !wait.Sleep(ctx, retryBackoff.Jittered(try)) {
-			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is storing this key", Err: ctx.Err()}
+			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is enqueuing a job with " +
+				"this key", Err: ctx.Err()}
 			return ctx, record, c.Task.Error(problem)
 		}
 	}
@@ -86,9 +87,8 @@ func Reschedule(ctx context.Context, d driver.Driver, key driver.Key, input []by
 	return err == nil, err
 }
 
-var errNoScheduler = errors.New("the store of this function cannot write in the transaction of the context: " +
-	"give Later an operation on the store of the ExactlyOnce operation")
+var errNoScheduler = errors.New("the job's store cannot join the current transaction; pass Later an operation that uses the transaction's store")
 
 // ErrNotScheduled is the error of a call whose record does not have the input [Call.Scheduled]. The program has rolled
 // back a savepoint that the engine has not seen.
-var ErrNotScheduled = errors.New("the call is not stored")
+var ErrNotScheduled = errors.New("the job was not stored")

@@ -35,8 +35,8 @@ type joinableTransaction interface{ JoinedBy(d driver.Driver) bool }
 // mongoSession is what the client of MongoDB keeps in a context.
 type mongoSession interface{ TransactionRunning() bool }
 
-var errOuterMongoTransaction = errors.New("the function uses a MongoDB transaction of its caller, whose rollback would undo the effect " +
-	"but keep the outcome: call idem outside the transaction, or pass its context through FindTransaction of a MongoDB store")
+var errOuterMongoTransaction = errors.New("the function uses its caller's MongoDB transaction, " +
+	"so a rollback would undo the effect but keep the outcome; call idem outside the transaction, or use the store's FindTransaction")
 
 // reportOuterMongoTransaction reports the first function that finds its caller's MongoDB transaction in its context.
 func (r *Run) reportOuterMongoTransaction(s mongoSession) {
@@ -53,9 +53,8 @@ func MarkTransactionUsed(ctx context.Context) {
 	}
 }
 
-var errTransactionUnused = errors.New("the ExactlyOnce function has succeeded without asking for its transaction, " +
-	"so what it has written can be written twice: write with idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool, " +
-	"or on MongoDB with the context of the function")
+var errTransactionUnused = errors.New("the ExactlyOnce function succeeded without using its transaction, so its writes can happen twice; " +
+	"write through idemsql.Tx(ctx), idempgx.Tx(ctx), or on MongoDB, the function's context")
 
 // reportUnusedTransaction reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnusedTransaction(ctx context.Context, task Task) {

@@ -7,8 +7,8 @@ import (
 
 // The causes of an unknown outcome whose function has returned no error.
 var (
-	errPanicked          = errors.New("the function has panicked, or has ended its goroutine")
-	errDoNotRecordCalled = errors.New("the function has called Attempt.DoNotRecord")
+	errPanicked          = errors.New("the function panicked or called runtime.Goexit")
+	errDoNotRecordCalled = errors.New("the function called Attempt.DoNotRecord")
 )
 
 // unknownOutcomeCause returns why a run has not ended with an outcome.

@@ -129,7 +129,7 @@ func reportEndClaimFailure(ctx context.Context, c *Call, s *endClaimRequest, err
 	case errors.Is(err, driver.ErrLost):
 		err = c.Task.Error(&Problem{Reason: LeaseLost, Err: err})
 	case s.To == 0:
-		err = fmt.Errorf("the key could not be released, so it is blocked until its lease expires or until somebody records the outcome: %w", err)
+		err = fmt.Errorf("could not release the key, so it stays blocked until its lease expires or you record its outcome: %w", err)
 	}
 	c.Task.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: s.fence, Attempt: s.attempt, Err: err})
 }

@@ -72,7 +72,7 @@ func nextPollDelay(pause time.Duration, record *driver.ClaimResult, deadline tim
 // waitCancelledProblem returns the problem of a call whose context has ended while another call was running
 // the key. record describes the other call. It may be nil.
 func waitCancelledProblem(ctx context.Context, record *driver.ClaimResult) *Problem {
-	p := contextEndedProblem(ctx, InProgress, "the context ended while waiting")
+	p := contextEndedProblem(ctx, InProgress, "stopped waiting")
 	if record != nil {
 		p.Record = *record
 	}

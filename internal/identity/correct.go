@@ -46,8 +46,8 @@ func (p valueLocation) child(name string, addressable bool) valueLocation {
 }
 
 func (p valueLocation) cannotCompareError(why error) error {
-	return fmt.Errorf("the fingerprint cannot compare %s: %w: "+
-		"give its type a method MarshalText, leave it out with the tag `json:\"-\"`, or use WithFingerprintBytes", p.path, why)
+	return fmt.Errorf("cannot fingerprint %s: %w; "+
+		"give its type a MarshalText method, exclude it with `json:\"-\"`, or use WithFingerprintBytes", p.path, why)
 }
 
 // normalizeRequestJSON returns the corrected form of data, which is the JSON of v or of the given fields of it.
@@ -248,7 +248,7 @@ func comparesUnencodedField(m *jsonField, at valueLocation) bool {
 }
 
 func (c *jsonCorrector) addUncomparedPart(path string) {
-	text := "the fingerprint does not compare " + path + ", whose data is not exported: export it, or give the field the tag `json:\"-\"`"
+	text := "the fingerprint ignores " + path + " because its data is unexported; export it, or tag the field `json:\"-\"`"
 	if !slices.Contains(c.uncomparedParts, text) {
 		c.uncomparedParts = append(c.uncomparedParts, text)
 	}

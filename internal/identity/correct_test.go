@@ -173,7 +173,7 @@ func TestWhatIsNotComparedIsNamed(t *testing.T) {
 		want    string
 	}{
 		{price{"EUR", 5}, nil, "price.cents"},
-		{of(busy), nil, "].Value,"},
+		{of(busy), nil, "].Value because"},
 		{map[string]int{"to": 1, "amount": 5}, []string{"to", "sum"}, `"sum"`},
 	} {
 		got := fingerprints(t, test.request, test.fields...)
@@ -192,9 +192,9 @@ func TestRequestThatCannotBeComparedIsRefusedWithItsField(t *testing.T) {
 		fields  []string
 		want    string
 	}{
-		{of(5), []string{"to", "sum"}, `no member "sum": use one of ["to" "value"]`},
+		{of(5), []string{"to", "sum"}, `no member "sum"; use one of ["to" "value"]`},
 		{of((*Net)(nil)), []string{"to", "value.Total"}, `"value.Total"`},
-		{json.RawMessage(`{"to": 1, "order_id": 5}`), []string{"to", "orderID"}, `calls it "order_id"`},
+		{json.RawMessage(`{"to": 1, "order_id": 5}`), []string{"to", "orderID"}, `is spelled "order_id"`},
 		{of(struct{ compute func() }{func() {}}), nil, ".Value.compute"},
 		{of([]struct{ text string }{{"\xff"}}), nil, ".Value[].text"},
 		{of(loop), nil, ".Value.next.next"},

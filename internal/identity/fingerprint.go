@@ -45,7 +45,7 @@ type Fingerprints struct {
 func FingerprintBytes(secret, request []byte) []byte { return hashRequest(secret, kindBytes, request) }
 
 var (
-	errInvalidUTF8 = errors.New("it contains text that is not valid UTF-8")
+	errInvalidUTF8 = errors.New("it contains invalid UTF-8")
 	errCycle       = errors.New("it contains itself")
 )
 
@@ -80,18 +80,17 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err error) {
 	doc, err = json.Marshal(request)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the value for the fingerprint cannot be encoded as JSON (use WithFingerprintBytes): %w", err)
+		return nil, nil, fmt.Errorf("cannot encode the fingerprint value as JSON: %w; use WithFingerprintBytes instead", err)
 	}
 	if hidesInvalidText(reflect.ValueOf(request), doc) {
-		return nil, nil, errors.New("the value for the fingerprint contains text that is not valid UTF-8: use WithFingerprintBytes")
+		return nil, nil, errors.New("the fingerprint value contains invalid UTF-8; use WithFingerprintBytes instead")
 	}
 	if hasOnlyUnexportedFields(request, doc) {
-		return nil, nil, fmt.Errorf("the value for the fingerprint (%T) has only unexported fields, so it cannot be compared: "+
-			"use WithFingerprintBytes", request)
+		return nil, nil, fmt.Errorf("cannot fingerprint %T because it has no exported fields; use WithFingerprintBytes instead", request)
 	}
 	form, err = canonical.Append(nil, doc)
 	if err != nil {
-		return nil, nil, fmt.Errorf("the fingerprint cannot be computed from this JSON (use WithFingerprintBytes): %w", err)
+		return nil, nil, fmt.Errorf("cannot fingerprint this JSON: %w; use WithFingerprintBytes instead", err)
 	}
 	if len(fields) == 0 {
 		return doc, form, nil

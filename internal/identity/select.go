@@ -18,7 +18,7 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 		for name := range strings.SplitSeq(field, ".") {
 			var members map[string]json.RawMessage
 			if err := json.Unmarshal(current, &members); err != nil {
-				return nil, fmt.Errorf("the field %q of the fingerprint is not inside an object", field)
+				return nil, fmt.Errorf("fingerprint field %q is not inside a JSON object", field)
 			}
 			current, found = members[name]
 			if !found {
@@ -33,7 +33,7 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 		}
 	}
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("the value for the fingerprint has none of the fields %q", fields)
+		return nil, fmt.Errorf("the fingerprint value has none of the fields %q", fields)
 	}
 	return json.Marshal(chosen)
 }
@@ -46,7 +46,7 @@ func checkFieldSpelling(name string, members map[string]json.RawMessage, fields 
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
 		if strings.EqualFold(separatorRemover.Replace(other), separatorRemover.Replace(name)) && !strings.Contains(selected, "."+other+".") {
-			return fmt.Errorf("the fingerprint selects the field %q, but the request calls it %.64q: use that name", name, other)
+			return fmt.Errorf("fingerprint field %q is spelled %.64q in the request; use that spelling", name, other)
 		}
 	}
 	return nil
@@ -63,7 +63,7 @@ func checkFieldExists(t reflect.Type, field string) (certain bool, err error) {
 
 		m := findJSONField(t, name)
 		if m == nil {
-			return false, fmt.Errorf("the fingerprint selects the field %q, but the JSON of %v has no member %q: use one of %q",
+			return false, fmt.Errorf("invalid fingerprint field %q: the JSON for %v has no member %q; use one of %q",
 				field, t, name, jsonNamesOf(t))
 		}
 		t = m.Type
@@ -98,7 +98,7 @@ func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]js
 		}
 		if _, present := doc[field]; !present && !certain {
 			c.uncomparedParts = append(c.uncomparedParts,
-				fmt.Sprintf("a request has no field %q for its fingerprint: check the name, unless the field is optional", field))
+				fmt.Sprintf("fingerprint field %q is missing from a request; check its name unless the field is optional", field))
 		}
 	}
 

@@ -64,7 +64,7 @@ func listAll(ctx context.Context, d driver.Driver, p driver.ListParams) iter.Seq
 	return func(yield func(*driver.Record, error) bool) {
 		lister, ok := driver.As[driver.Lister](d)
 		if !ok {
-			yield(nil, misuse(fmt.Errorf("the driver %s does not implement driver.Lister: %w", d.Capabilities().Name, errors.ErrUnsupported)))
+			yield(nil, misuse(fmt.Errorf("the %s driver does not implement driver.Lister: %w", d.Capabilities().Name, errors.ErrUnsupported)))
 			return
 		}
 

@@ -128,7 +128,7 @@ func (f *Format) seal(key driver.Key, plain []byte) ([]byte, error) {
 			return err
 		})
 		if err != nil {
-			return nil, fmt.Errorf("the transform %q: %w", t.Name(), err)
+			return nil, fmt.Errorf("transform %q: %w", t.Name(), err)
 		}
 		names = append(names, t.Name())
 	}
@@ -150,14 +150,14 @@ func (f *Format) Open(key driver.Key, stored []byte) ([]byte, error) {
 	for _, name := range slices.Backward(o.Transforms) {
 		i := slices.IndexFunc(f.Transforms, func(t codec.Transform) bool { return t.Name() == name })
 		if i < 0 {
-			return nil, fmt.Errorf("the outcome was stored with the transform %q: add it to WithTransforms", name)
+			return nil, fmt.Errorf("the outcome was stored with the %q transform; add it to WithTransforms", name)
 		}
 		err = Guard(func() (err error) {
 			data, err = f.Transforms[i].Open(nil, data, []byte(key.String()))
 			return err
 		})
 		if err != nil {
-			return nil, fmt.Errorf("the transform %q: %w", name, err)
+			return nil, fmt.Errorf("transform %q: %w", name, err)
 		}
 	}
 	if envelope.IsTransformed(data) {

@@ -52,7 +52,7 @@ func decodeStrictly(result []byte, v any) error {
 		return err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("there is more than one JSON value")
+		return errors.New("expected a single JSON value")
 	}
 	return nil
 }

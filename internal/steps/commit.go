@@ -62,7 +62,7 @@ func (t *Tracker) CommitMayHaveExpired(p Path, claim *engine.Run) bool {
 // RefuseExpiredCommit tells the run that the step cannot run, and returns why.
 func (p Path) RefuseExpiredCommit() error {
 	p.Run.RefuseStep()
-	detail := fmt.Sprintf("the step %q may have been committed so long ago that its record has expired: "+
-		"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again", p.displayName())
+	detail := fmt.Sprintf("step %q may already have committed, but its record may have expired; "+
+		"finish the request manually and call Operation.Resolve (Operation.Forget would repeat every step and its effects)", p.displayName())
 	return p.Run.Task.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, Detail: detail})
 }

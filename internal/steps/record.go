@@ -42,14 +42,14 @@ const ownerSuffix = " (idem.Step)"
 // is done.
 var noResultMarker = []byte("step without result")
 
-const resultLostMsgFormat = "the step %q has finished, but its result could not be stored: " +
-	"finish the request by hand and call Operation.Resolve, or call Operation.Forget to run all steps again"
+const resultLostMsgFormat = "step %q finished, but its result could not be stored; " +
+	"finish the request manually and call Operation.Resolve (Operation.Forget would repeat every step and its effects)"
 
 // execute runs body as a call with the record of the step. With [engine.PolicyCache], it stores a failure of body too.
 func (r Runner) execute(ctx context.Context, step Path, body Body, policy engine.Policy, kind Kind) (Answer, error) {
 	if !r.Caps.Guarantees.Has(driver.AtLeastOnce) {
 		return Answer{}, r.fail(engine.Misuse,
-			fmt.Errorf("steps need a driver that supports AtLeastOnce, and %s does not: use another driver", r.Caps.Name))
+			fmt.Errorf("steps require AtLeastOnce, which the %s driver does not support", r.Caps.Name))
 	}
 	run := r.Run
 	s := *run.Settings
@@ -124,11 +124,11 @@ func (t task) Notify(ctx context.Context, n engine.Notice) {
 	}
 	n.Fence = t.parentRun.Fence
 	n.Attempt = t.parentRun.Attempt
-	n.Err = fmt.Errorf("the step %q is not stored, so another run of the function cannot replay it: %w", t.name, n.Err)
+	n.Err = fmt.Errorf("step %q was not stored, so a later run cannot replay it: %w", t.name, n.Err)
 	t.parentRun.Task.Notify(ctx, n)
 }
 
-var errTooLarge = errors.New("its result is too large for WithMaxResultSize or for the store: return less, for example an ID")
+var errTooLarge = errors.New("its result exceeds WithMaxResultSize or the store's limit; return something smaller, such as an ID")
 
 // Encode implements [engine.Task]. If the result cannot be stored, it reports that and returns noResultMarker.
 func (t task) Encode(key driver.Key, failure error, short bool) []byte {

@@ -63,9 +63,9 @@ func (r *TenantRouting) Varies() bool {
 		return false
 	}
 	if !r.routingLogged.Load() && !r.routingLogged.Swap(true) {
-		r.log.Logger().Info("idem: a hook of the store's client reads values from contexts, so it may choose a tenant by them, "+
-			"and concurrent calls share neither requests nor answers. If the hooks only trace, measure or log, pass "+r.passiveHooksOptionName+" to the store",
-			slog.String("context_key", *r.firstContextKeyRead.Load()))
+		r.log.Logger().Info("idem: a hook of the store's client may select a tenant from the context, so concurrent calls won't share requests",
+			slog.String("context_key", *r.firstContextKeyRead.Load()),
+			slog.String("hint", "if your hooks only trace, measure, or log, pass "+r.passiveHooksOptionName+" to the store"))
 	}
 	return true
 }

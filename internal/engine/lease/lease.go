@@ -31,7 +31,7 @@ type Renewer interface {
 // The reasons why a lease is lost, besides [driver.ErrLost].
 var (
 	ErrNotRenewed = errors.New("the lease could not be renewed in time")
-	ErrMaxLease   = errors.New("the function runs longer than WithMaxLease allows")
+	ErrMaxLease   = errors.New("the function ran longer than WithMaxLease allows")
 )
 
 // Params are the parameters of [Keep].

@@ -66,7 +66,7 @@ const BackgroundLimit = 2 * wait.ReplyTimeout
 var Backoff = wait.Backoff{First: 10 * time.Millisecond, Longest: time.Second}
 
 // errNoReply is the error of a try that has reached its time limit. The request may still take effect.
-var errNoReply = errors.New("the store has not answered")
+var errNoReply = errors.New("the store did not respond")
 
 // Store is what [Send] needs to know about a driver. It may be used concurrently.
 type Store struct {
@@ -114,7 +114,7 @@ func Send[P, R any](
 		again := silent || l.mayRepeat(failures, err)
 		if !again || time.Since(began) >= l.hangRetryBudget || !wait.Sleep(ctx, Backoff.Jittered(try)) {
 			if silent {
-				err = fmt.Errorf("%w within %v: it may be slow or out of reach, or all connections of the client's pool may be in use",
+				err = fmt.Errorf("%w within %v; it may be slow or unreachable, or the client's connection pool may be exhausted",
 					err, time.Since(began).Round(time.Second))
 			}
 			return res, err

@@ -26,13 +26,13 @@ const (
 )
 
 // ErrHanging says that a key is due, and that no function has returned for a long time.
-var ErrHanging = errors.New("no further call can be resumed, because those that are running have not returned for a whole lease: " +
-	"give their requests a time limit")
+var ErrHanging = errors.New("cannot resume more calls because none of the running ones returned for a whole lease; " +
+	"set timeouts on their requests")
 
 var (
-	errTooManyCrashes = errors.New("the process has died in the tenth attempt or later")
-	errMaxAgeExceeded = errors.New("the function has not finished within 24 hours")
-	errNewerFormat    = errors.New("its record has the format of a later version of idem")
+	errTooManyCrashes = errors.New("the process crashed during the tenth attempt or later")
+	errMaxAgeExceeded = errors.New("the function did not finish within 24 hours")
+	errNewerFormat    = errors.New("the call's record was written in a newer version's format")
 )
 
 // updateResult is the result of a [keyUpdate].

@@ -107,7 +107,7 @@ func Open(stored []byte) ([]byte, error) {
 	}
 	body := stored[:max(len(stored)-SumSize, 0)]
 	if len(body) == 0 || crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(stored[len(body):]) {
-		return nil, fmt.Errorf("%w: the checksum of %d bytes is wrong", ErrMalformed, len(stored))
+		return nil, fmt.Errorf("%w: checksum mismatch in %d bytes", ErrMalformed, len(stored))
 	}
 	return body, nil
 }

@@ -203,7 +203,7 @@ func TestKeyIsNotResumedByAnotherVersionOfItsFunction(t *testing.T) {
 	testenv.Must(t, err)
 	p.payments = changed
 	p.resume(t)
-	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now has the key") {
+	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now has key") {
 		t.Errorf("%+v", n)
 	}
 	if got := b.unfinished(t); len(got) != 1 {
@@ -215,7 +215,7 @@ func TestResumableChecksTheOperation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for g, want := range map[idem.Guarantee]string{
-		idem.ExactlyOnce: "leaves nothing unfinished", idem.AtMostOnce: "add WithReconcile", idem.AtLeastOnce: "another function has or had this name",
+		idem.ExactlyOnce: "leave nothing to resume", idem.AtMostOnce: "requires WithReconcile", idem.AtLeastOnce: "another function has or had this name",
 	} {
 		op, err := idem.NewOperation("payments", b.Store, g)
 		testenv.Must(t, err)
