@@ -114,6 +114,10 @@ linters:
       # Deprecated API is made of deprecated API.
       - path: deprecated(_test)?\.go$
         text: SA1019
+      # The gateway, idemconfig, idemtest, conformance, and the older tests rely on NewOperation's defaults. tools/docs keeps it
+      # out of the manual and the examples.
+      - linters: [staticcheck]
+        text: 'SA1019: idem\.NewOperation is deprecated'
       # Programs and examples print.
       - path: ^(cmd|examples|integration/benchmarks|tools)/|example_test\.go$
         linters: [forbidigo]

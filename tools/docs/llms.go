@@ -30,7 +30,7 @@ const (
 
 Rules for programs that use idem:
 
-- Create each idem.Operation with idem.New, once, when the program starts, and call Operation.Verify. Do not use idem.NewOperation in new code.
+- Create each idem.Operation with idem.New, once, when the program starts, and call Operation.Verify. idem.NewOperation is deprecated.
 - A key must be the same when a request is repeated, and different for each new request. Never make it inside the call.
 - Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise one customer could get
   another's response. Pass WithoutPrincipal only if all callers may share keys.
