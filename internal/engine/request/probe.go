@@ -22,7 +22,7 @@ const (
 var (
 	smallProbeBurstSizes = []int{5}
 	// Used when a lease may expire. The lease leaves time for only one more try that hangs, so the probe has to close all dead
-	// connections.
+	// connections. A client with more dead idle connections than the sum of these sizes can still lose a 30-second lease.
 	largeProbeBurstSizes = []int{16, 32}
 )
 
