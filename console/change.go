@@ -55,13 +55,13 @@ func (f changeForm) toFinding() (admin.Finding, error) {
 	case f.Action == actionSucceeded:
 		return admin.FoundSuccess([]byte(f.Result))
 	case f.Action == actionFailed && f.Failure == "":
-		return admin.Finding{}, errors.New("write the text that callers get")
+		return admin.Finding{}, errors.New("enter the error message that callers should receive")
 	case f.Action == actionFailed:
 		return admin.FoundFailure(f.Failure), nil
 	case f.Action == actionResponse:
 		status, err := strconv.Atoi(f.Code)
 		if err != nil {
-			return admin.Finding{}, errors.New("write the status as a number, for example 201")
+			return admin.Finding{}, errors.New("enter the status as a number, such as 201")
 		}
 		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), []byte(f.Body))
 	case f.Action == actionNotRun:
@@ -72,15 +72,15 @@ func (f changeForm) toFinding() (admin.Finding, error) {
 
 // successMessageByAction contains the messages that are shown after a change, by action.
 var successMessageByAction = map[string]string{
-	actionSucceeded: "The result is recorded. Callers receive it from now on.",
-	actionFailed:    "The failure is recorded. Callers receive it from now on.",
-	actionResponse:  "The response is recorded. Clients receive it from now on.",
-	actionNotRun:    "The function is marked as not run, so the next call runs it.",
-	actionForget: "The record is deleted. The next call runs the function. Programs with a local cache may return the old outcome for up to " +
+	actionSucceeded: "Result recorded. Retries receive it without running the function, so check whether your own data needs updating.",
+	actionFailed:    "Failure recorded. Retries receive it without running the function, so check whether your own data needs updating.",
+	actionResponse:  "Response recorded. Retries receive it without running the handler, so check whether your own data needs updating.",
+	actionNotRun:    "Recorded as not run. Nothing runs until a client retries or, for a resumable call or job, Resume picks it up.",
+	actionForget: "Record deleted. The next call runs the function again. Programs with a local cache may return the old outcome for up to " +
 		idem.LocalCacheAge.String() + ".",
-	unsentJobDeletedMessageKey: "The job is deleted with its input, and will never run.",
-	actionRetry:                "The job is due now, and Operation.Resume runs it.",
-	actionRetryAll:             "All waiting jobs for this handler are due now, and Operation.Resume runs them.",
+	unsentJobDeletedMessageKey: "Deleted the job and its input. The job will never run again.",
+	actionRetry:                "The job is now due and will run when Resume picks it up.",
+	actionRetryAll:             "All of this handler's waiting jobs are now due and will run when Resume picks them up.",
 }
 
 // handleChangeForm handles a submitted form. The first time, it asks for confirmation. Once the user has
@@ -99,7 +99,7 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 		err = h.store.Check(r.Context(), key, finding)
 	}
 	if err == nil && f.Why == "" {
-		err = errors.New("write the reason, for the audit log")
+		err = errors.New("enter a reason for the audit log")
 	}
 	if err != nil {
 		return h.refusalPage(r, f, http.StatusUnprocessableEntity, err)
@@ -153,7 +153,7 @@ func (h *handler) confirmationPage(r *http.Request, f changeForm, user string) (
 		return h.refusalPage(r, f, http.StatusConflict, admin.ErrChanged)
 	}
 	failsRequest := f.Action == actionFailed && h.store.IsRequest(r.Context(), record.Stored)
-	return response{template: "confirm", title: "Is this right?", data: confirmation{
+	return response{template: "confirm", title: "Confirm this change", data: confirmation{
 		Record: record, Form: f, User: user, FailsRequest: failsRequest,
 	}}, nil
 }
@@ -169,7 +169,7 @@ type confirmation struct {
 
 // refusalPage shows the current record, and why it was not changed.
 func (h *handler) refusalPage(r *http.Request, f changeForm, status int, why error) (response, error) {
-	res, err := h.showRecord(r, f, "Nothing was changed: "+why.Error())
+	res, err := h.showRecord(r, f, "Nothing was changed. "+errorSentence(why))
 	res.status = status
 	return res, err
 }

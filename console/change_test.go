@@ -52,11 +52,11 @@ func TestCallersGetTheResultThatAUserHasRecorded(t *testing.T) {
 	log := new(records)
 	s := open(t, d, console.WithActions(ann), console.WithLogger(log.logger()))
 	question := s.post(lostChange, s.get(lostRecord).form("action", "succeeded", "result", `"receipt 7"`, "why", "the bank says so"))
-	if question.status != http.StatusOK || !question.says("Is this right?") || !question.says("receipt 7") || !isUnknown(t, op) {
+	if question.status != http.StatusOK || !question.says("Confirm this change") || !question.says("receipt 7") || !isUnknown(t, op) {
 		t.Fatalf("the page shows no question, or the record was changed without confirmation: %s", question.body)
 	}
 	done := s.post(lostChange, question.form())
-	if done.status != http.StatusOK || done.url.Path != "/record" || !done.says("The result is recorded") {
+	if done.status != http.StatusOK || done.url.Path != "/record" || !done.says("Result recorded") {
 		t.Errorf("after the change, %s shows %s", done.url, done.body)
 	}
 	if p := pay(t, op, "lost", nil); p != (payment{receipt: "receipt 7"}) {
@@ -90,7 +90,7 @@ func TestUserWithoutTheRightCannotChangeRecords(t *testing.T) {
 	nobody := func(*http.Request) (string, error) { return "", nil }
 	bob := func(*http.Request) (string, error) { return "bob", errors.New("ask the team payments") }
 	for says, opts := range map[string][]console.Option{
-		"This console is read-only": nil, "does not know your name": {console.WithActions(nobody)}, "ask the team payments": {console.WithActions(bob)},
+		"This console is read-only": nil, "has no name for you": {console.WithActions(nobody)}, "ask the team payments": {console.WithActions(bob)},
 	} {
 		s := open(t, d, opts...)
 		if p := s.get(lostRecord); p.status != http.StatusOK || !p.says(says) || strings.Contains(p.body, `method="post"`) {
@@ -132,7 +132,7 @@ func TestRecordThatHasChangedSinceItWasShownIsNotChanged(t *testing.T) {
 	testenv.Must(t, op.Resolve(t.Context(), "lost", idem.Succeeded("receipt of a colleague")))
 	for _, filled := range [][]string{{"not-run", ""}, {"not-run", "yes"}, {"forget", "yes"}} {
 		p := s.post(lostChange, shown.form("action", filled[0], "why", "x", "confirmed", filled[1]))
-		if p.status != http.StatusConflict || !p.says("the record has changed since it was shown") {
+		if p.status != http.StatusConflict || !p.says("record changed since you last saw it") {
 			t.Errorf("got status %d, want 409 because the record has changed\n%s", p.status, p.body)
 		}
 	}
@@ -147,10 +147,10 @@ func TestIncompleteFormIsShownAgainWithItsContent(t *testing.T) {
 	lose(t, op, "lost")
 	s := open(t, d, console.WithActions(ann))
 	for says, filled := range map[string][]string{
-		"not JSON":          {"action", "succeeded", "result", "receipt 7", "why", "ticket 7"},
-		"write the text":    {"action", "failed", "why", "ticket 7"},
-		"choose what":       {"action", "", "why", "ticket 7"},
-		"write the reason,": {"action", "succeeded", "result", "ticket 7", "result", `"ticket 7"`},
+		"not valid JSON":          {"action", "succeeded", "result", "receipt 7", "why", "ticket 7"},
+		"Enter the error message": {"action", "failed", "why", "ticket 7"},
+		"choose what":             {"action", "", "why", "ticket 7"},
+		"Enter a reason,":         {"action", "succeeded", "result", "ticket 7", "result", `"ticket 7"`},
 	} {
 		p := s.post(lostChange, s.get(lostRecord).form(filled...))
 		if p.status != http.StatusUnprocessableEntity || !p.says(says) || !p.says("ticket 7") {

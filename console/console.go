@@ -44,7 +44,7 @@ type Option func(*handler) error
 func WithActions(who func(*http.Request) (string, error)) Option {
 	return func(h *handler) error {
 		if who == nil {
-			return errors.New("console: WithActions needs a function that returns the name of the user")
+			return errors.New("console: the function passed to WithActions must not be nil")
 		}
 		h.authorize = who
 		return nil
@@ -81,7 +81,7 @@ func New(d driver.Driver, opts ...Option) (http.Handler, error) {
 		return nil, errors.New("console: the driver must not be nil")
 	}
 	if _, ok := driver.As[driver.Lister](d); !ok {
-		return nil, errors.New("console: the driver " + d.Capabilities().Name + " cannot list records")
+		return nil, errors.New("console: the " + d.Capabilities().Name + " driver cannot list records")
 	}
 	h := &handler{logger: slog.Default()}
 	for _, option := range opts {

@@ -66,7 +66,7 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 	if r.Method == http.MethodPost {
 		r.Body = http.MaxBytesReader(w, r.Body, maxFormSize)
 		if err := r.ParseForm(); err != nil {
-			return messagePage(http.StatusBadRequest, "The form cannot be read", err.Error()), nil
+			return messagePage(http.StatusBadRequest, "Cannot read the form", err.Error()), nil
 		}
 		if name == "change" {
 			return h.handleChangeForm(r)
@@ -81,7 +81,7 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 			return h.record(r)
 		}
 	}
-	return messagePage(http.StatusNotFound, "There is no such page", "Choose one above."), nil
+	return messagePage(http.StatusNotFound, "Page not found", "Choose a page from the links above."), nil
 }
 
 // maxFormSize is the size of the largest form, in bytes. A form can contain a result.
@@ -94,8 +94,8 @@ func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
 		Data        any
 	}{res.title, res.template, res.data})
 	if err != nil {
-		h.logger.ErrorContext(r.Context(), "idem: a page of the console cannot be written", "page", res.template, "error", err)
-		http.Error(w, "The page cannot be written. The log says why.", http.StatusInternalServerError)
+		h.logger.ErrorContext(r.Context(), "idem: console failed to render a page", "page", res.template, "error", err)
+		http.Error(w, "Cannot render the page. See the server's log for details.", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -114,15 +114,15 @@ func messagePage(status int, title, text string) response {
 func (h *handler) errorPage(ctx context.Context, err error) response {
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
-		return messagePage(http.StatusNotFound, "There is no such record",
+		return messagePage(http.StatusNotFound, "Record not found",
 			"The function may still have run. Check the key and scopes, or whether the record expired or was deleted.")
 	case errors.Is(err, admin.ErrUnsupported):
-		return messagePage(http.StatusNotImplemented, "This store cannot do that", errorSentence(err))
+		return messagePage(http.StatusNotImplemented, "Not supported by this store", errorSentence(err))
 	case ctx.Err() == nil:
-		h.logger.ErrorContext(ctx, "idem: the console could not read or change a record", "error", err)
+		h.logger.ErrorContext(ctx, "idem: console failed to read or change a record", "error", err)
 	}
-	return messagePage(http.StatusServiceUnavailable, "The store does not answer",
-		"The log of this program says why. If you were changing a record, look at it again.")
+	return messagePage(http.StatusServiceUnavailable, "Store request failed",
+		"See the server's log for details. If you were changing a record, check it again, because the change may have been applied.")
 }
 
 // errorSentence returns the text of an error as a sentence.
@@ -141,7 +141,7 @@ func (h *handler) authorizedUser(r *http.Request) (name, refusal string) {
 	case err != nil:
 		return "", "You cannot change records: " + err.Error()
 	case strings.TrimSpace(name) == "":
-		return "", "You cannot change records, because this program does not know your name."
+		return "", "You cannot change records because the console has no name for you to put in the audit log."
 	}
 	return name, ""
 }

@@ -91,10 +91,10 @@ func TestButtonRunsACallAllCallsOrADeadLetter(t *testing.T) {
 		key, action, confirms, done string
 		sent                        int64
 	}{
-		{"first", "retry", "runs this job now", "is due now", 1},
-		{"dead", "retry", "runs this job now", "is due now", 1},
-		{"first", "retry-all", "runs all waiting jobs", "are due now", 2},
-		{"first", "failed", "an unsent event is lost", "failure is recorded", 0},
+		{"first", "retry", "runs this job now", "is now due", 1},
+		{"dead", "retry", "runs this job now", "is now due", 1},
+		{"first", "retry-all", "runs all waiting jobs", "are now due", 2},
+		{"first", "failed", "an unsent event is lost", "Failure recorded", 0},
 		{"first", "forget", "an unsent event is lost", "will never run", 0},
 	} {
 		d, resume := unsent(t)

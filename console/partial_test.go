@@ -46,7 +46,7 @@ func TestConfirmationWarnsAboutAFailureForAnHTTPRequest(t *testing.T) {
 
 		form := s.get(link).form("action", "failed", "failure", "declined", "why", "ticket 7")
 		confirmation := s.post("change"+link[len("record"):], form)
-		if !confirmation.says("Is this right?") || confirmation.says("receives a 500") != want {
+		if !confirmation.says("Confirm this change") || confirmation.says("receives a 500") != want {
 			t.Errorf("%s: want a confirmation with a warning: %t, but got %s", scope, want, confirmation.body)
 		}
 	}

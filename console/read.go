@@ -53,14 +53,14 @@ func (h *handler) list(r *http.Request) (response, error) {
 		Scan: maxRecordsToScan(query),
 	}
 	if p.Status != "" && !p.Status.Known() {
-		return messagePage(http.StatusBadRequest, "There is no such status", "Choose one from the list of records."), nil
+		return messagePage(http.StatusBadRequest, "Invalid status", "Choose a status on the Records page."), nil
 	}
 	if p.Key != "" {
 		p.Scan = admin.ScanAll // the record with this key may be the last one in the store
 	}
 	page, err := h.search(r.Context(), p)
 	if errors.Is(err, admin.ErrPosition) {
-		return messagePage(http.StatusBadRequest, "There is no such page", "Start again with the first page."), nil
+		return messagePage(http.StatusBadRequest, "Invalid page link", "Start again from the first page."), nil
 	}
 	if err != nil {
 		return response{}, err

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-const possibleEffect = "may have had its effect"
+const possibleEffect = "may have taken effect"
 
 func TestReleasedAtMostOnceKeyIsShownAsWithoutEffect(t *testing.T) {
 	t.Parallel()

@@ -55,7 +55,7 @@ func explainStatus(r admin.Record) string {
 // statusExplanations says what a status means for the next call.
 var statusExplanations = map[admin.Status]string{
 	admin.Unknown:    "The function may have run, but no outcome was recorded. Callers receive an error until you record what happened.",
-	admin.Stuck:      "The process running the function crashed. The next call runs the function.",
+	admin.Stuck:      "The lease expired, usually after a crash, and the run may have taken effect. The next call runs the function again.",
 	admin.Unfinished: "The function started but has not finished. Operation.Resume or the next call finishes it.",
 	admin.Damaged:    "The record cannot be read.",
 	admin.Running:    "The function is running now.",
@@ -63,8 +63,8 @@ var statusExplanations = map[admin.Status]string{
 	admin.Succeeded:  "Duplicates receive the result.",
 	admin.Failed:     "Duplicates receive the failure, or a response that reports one.",
 	admin.Completed:  "Duplicates receive the outcome. Only your program can tell whether it is a result or a failure.",
-	admin.Expired:    "The function has run. Its outcome is no longer kept, and the function does not run again.",
-	admin.Released:   "The last run has no stored outcome, and may have had its effect. The next call runs the function.",
+	admin.Expired:    "The function already ran and won't run again, but its outcome is no longer kept.",
+	admin.Released:   "The last run has no stored outcome but may have taken effect. The next call runs the function.",
 }
 
 // indentJSON formats JSON for people. Other text is not indented. In both cases, invisible characters are made visible.

@@ -34,11 +34,11 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 		add("since", string(r.Status)+" for %s", now.Sub(r.CompletedAt))
 	case r.Status == admin.Running:
 		add("run", "running for %s", now.Sub(r.ClaimedAt))
-		add("left", "the lease ends in %s", r.LeaseLeft)
+		add("left", "lease expires in %s", r.LeaseLeft)
 	case r.Status == admin.Waiting && r.Call != nil:
 		add("since", "waiting for %s", now.Sub(r.Call.StoredAt))
 	default:
-		add("since", "began %s ago, no end is recorded", now.Sub(r.ClaimedAt))
+		add("since", "began %s ago, no end recorded", now.Sub(r.ClaimedAt))
 	}
 	switch {
 	case r.LifeLeft == driver.RetainForever:

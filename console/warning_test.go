@@ -30,7 +30,7 @@ func TestConfirmationSaysThatFinishedStepsAreNotUndone(t *testing.T) {
 	record := pageOf(t, s, "payout")
 	for action, warns := range map[string]bool{"failed": true, "forget": true, "not-run": false} {
 		p := s.post("change?"+record.url.RawQuery, record.form("action", action, "failure", "given up", "why", "test"))
-		if !p.says("Is this right?") || p.says("such as a reservation") != warns {
+		if !p.says("Confirm this change") || p.says("such as a reservation") != warns {
 			t.Errorf("%s: want a confirmation with a warning: %t, but got %s", action, warns, p.body)
 		}
 	}

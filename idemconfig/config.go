@@ -107,7 +107,7 @@ func FromEnv(aliases ...idem.Alias) Config {
 func resolveStoreAddress(store string) (string, error) {
 	store = strings.TrimSpace(store)
 	if store == "" {
-		return "", errors.New("it has no store: give it a URL, such as sqlite:idem.db")
+		return "", errors.New("no store is configured; set store to a URL, such as sqlite:idem.db")
 	}
 	if err := syntax.CheckVariable(store); err != nil {
 		return "", err
@@ -122,7 +122,7 @@ func (o *Operation) guarantee() (idem.Guarantee, error) {
 			return g, nil
 		}
 	}
-	return 0, errors.New("the guarantee must be at-least-once, at-most-once or exactly-once")
+	return 0, errors.New("guarantee must be at-least-once, at-most-once, or exactly-once")
 }
 
 // classifierOptions returns the classifier option that the field StoredFailures selects, or no option for the default.
@@ -132,18 +132,18 @@ func (o *Operation) classifierOptions() ([]idem.OperationOption, error) {
 		return nil, nil
 	case "default":
 		if o.Strict {
-			return nil, errors.New("strict stores only declared failures: leave out storedFailures")
+			return nil, errors.New("storedFailures \"default\" conflicts with strict, which stores only declared failures; remove storedFailures")
 		}
 		return nil, nil
 	case "declared":
 		return []idem.OperationOption{idem.WithClassifier(idem.ReplayableOnly)}, nil
 	}
-	return nil, errors.New("storedFailures must be declared or default")
+	return nil, errors.New(`storedFailures must be "declared" or "default"`)
 }
 
 func (o *Operation) options() ([]idem.OperationOption, error) {
 	if o.invalidEnvVar != "" {
-		return nil, fmt.Errorf("the environment variable %s must be true or false", o.invalidEnvVar)
+		return nil, fmt.Errorf("environment variable %s must be true or false", o.invalidEnvVar)
 	}
 
 	var opts []idem.OperationOption
@@ -191,7 +191,7 @@ func parseDuration(name, text string) (time.Duration, error) {
 	}
 	d, err := syntax.Duration(text)
 	if err != nil || d < 0 {
-		return 0, fmt.Errorf("%s must be a number with a unit, such as 30s, 24h or 7d", name)
+		return 0, fmt.Errorf("%s must be a number with a unit, such as 30s, 24h, or 7d", name)
 	}
 	return d, nil
 }

@@ -158,15 +158,15 @@ func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
 	const url = "oracle://u:hunter2@" + testenv.Nobody
 	const least = "at-least-once"
 	for want, ops := range map[string]operations{
-		`below "operations"`:     nil,
-		`only ["paymnets"]`:      {"paymnets": {}},
-		"must be at-least-once":  {"payments": {Guarantee: url}},
-		"retention must be":      {"payments": {Guarantee: least, Retention: url}},
-		"it has no store":        {"payments": {Guarantee: least}},
-		"NO_SUCH_URL is not set": {"payments": {Guarantee: least, Store: "$NO_SUCH_URL"}},
-		"the whole store":        {"payments": {Guarantee: least, Store: url + "/${NAME}"}},
-		"import the package":     {"payments": {Guarantee: least, Store: url}},
-		"RiskLostWrites":         {"payments": {Guarantee: "at-most-once", Store: "sqlite::memory:"}},
+		`under "operations"`:       nil,
+		`aliases are ["paymnets"]`: {"paymnets": {}},
+		"must be at-least-once":    {"payments": {Guarantee: url}},
+		"retention must be":        {"payments": {Guarantee: least, Retention: url}},
+		"no store is configured":   {"payments": {Guarantee: least}},
+		"NO_SUCH_URL is not set":   {"payments": {Guarantee: least, Store: "$NO_SUCH_URL"}},
+		"the entire store URL":     {"payments": {Guarantee: least, Store: url + "/${NAME}"}},
+		"import the package":       {"payments": {Guarantee: least, Store: url}},
+		"RiskLostWrites":           {"payments": {Guarantee: "at-most-once", Store: "sqlite::memory:"}},
 	} {
 		_, err := idemconfig.Open(t.Context(), idemconfig.Config{Operations: ops}, idemconfig.WithOperation("payments"))
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {

@@ -71,7 +71,7 @@ func (r *Registry) Close(ctx context.Context) error {
 	case err := <-closed:
 		return errors.Join(drained, err)
 	case <-time.After(closeGracePeriod):
-		return errors.Join(drained, fmt.Errorf("idemconfig: a store is still being closed: %w", ctx.Err()))
+		return errors.Join(drained, fmt.Errorf("idemconfig: stopped waiting for a store to close: %w", ctx.Err()))
 	}
 }
 
@@ -90,14 +90,14 @@ func configError(alias string, err error) error {
 func (b *builder) build(ctx context.Context) (*idem.Registry, error) {
 	aliases := slices.Sorted(maps.Keys(b.config.Operations))
 	if len(aliases) == 0 {
-		return nil, configError("", errors.New(`the configuration is empty: list the aliases below "operations"`))
+		return nil, configError("", errors.New(`no operations are configured; list their aliases under "operations"`))
 	}
 	if _, exact := b.config.Operations[b.config.Default]; !exact {
 		b.config.Default = strings.TrimSpace(b.config.Default)
 	}
 	for _, needed := range append(slices.Sorted(maps.Keys(b.optionsByAlias)), b.config.Default) {
 		if needed != "" && !slices.Contains(aliases, needed) {
-			return nil, configError(needed, fmt.Errorf("the configuration has no such operation, only %q", aliases))
+			return nil, configError(needed, fmt.Errorf("operation is not configured; the configured aliases are %q", aliases))
 		}
 	}
 

@@ -45,11 +45,11 @@ func newInstruments(m metric.Meter) (i instruments, err error) {
 		err = errors.Join(err, failed)
 		return h
 	}
-	i.callDuration = histogram("idem.call.duration", "Duration of calls, with all waiting.")
-	i.runDuration = histogram("idem.function.duration", "Duration of the functions that calls ran.")
-	i.requestDuration = histogram("idem.store.duration", "Duration of requests to the store.")
+	i.callDuration = histogram("idem.call.duration", "Duration of calls, including time spent waiting.")
+	i.runDuration = histogram("idem.function.duration", "Duration of function runs.")
+	i.requestDuration = histogram("idem.store.duration", "Duration of store requests.")
 	notices, failed := m.Int64Counter("idem.notices", metric.WithUnit("{notice}"),
-		metric.WithDescription("Special events during calls, such as a lost lease."))
+		metric.WithDescription("Notable events during calls, such as a lost lease."))
 	i.notices = notices
 	return i, errors.Join(err, failed)
 }

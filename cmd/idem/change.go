@@ -25,13 +25,13 @@ type changeFlags struct {
 func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	f := &changeFlags{record: addRecordFlags(cmd)}
 	flags := cmd.Flags()
-	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log; required")
+	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log (required)")
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
 	flags.StringVar(&f.auditLog, "audit-log", "",
-		"also append the audit line (user, reason, key, former status) to this file, also if the store fails")
+		"also append the audit entry (user, reason, key, previous status) to this file, even if the change fails")
 	flags.StringVar(&f.status, "if-status", "",
-		"change the record only if it has this status; pass it with --fence, because a run keeps its fence when it ends")
-	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+		"change the record only if it has this status; use it with --fence, because the fence doesn't change when a run ends")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "skip the confirmation prompt")
 	_ = cmd.MarkFlagRequired("why")
 	return f
 }
@@ -76,9 +76,9 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	f.status = syntax.Word(f.status)
 	switch {
 	case given("operation") && f.record.operation == "":
-		return admin.Record{}, errors.New("--operation is empty: write the name of the operation")
+		return admin.Record{}, errors.New("--operation must not be empty")
 	case given("if-status") && !admin.Status(f.status).Known():
-		return admin.Record{}, fmt.Errorf("--if-status: %q is no status: use %s", f.status, strings.Join(statusNames(), ", "))
+		return admin.Record{}, fmt.Errorf("invalid --if-status %q; must be one of %s", f.status, strings.Join(statusNames(), ", "))
 	}
 
 	r, err := f.record.find(cmd, s, key)
@@ -86,9 +86,9 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	case err != nil:
 		return r, err
 	case given("fence") && f.record.fence != r.Fence:
-		return r, fmt.Errorf("%w: its fence is %d now, not %d", admin.ErrChanged, r.Fence, f.record.fence)
+		return r, fmt.Errorf("expected fence %d, found %d: %w", f.record.fence, r.Fence, admin.ErrChanged)
 	case given("if-status") && f.status != string(r.Status):
-		return r, fmt.Errorf("%w: it is %s now, not %s", admin.ErrChanged, r.Status, f.status)
+		return r, fmt.Errorf("expected status %s, found %s: %w", f.status, r.Status, admin.ErrChanged)
 	case f.yes && !given("fence") && f.record.selectsOtherRecord(&r):
 		return r, scopeNeededError(selectingFlags(&r))
 	}
@@ -101,7 +101,7 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 type scopeNeededError string
 
 func (e scopeNeededError) Error() string {
-	return "nothing was changed: this key is in a scope, and with --yes you must name that, or pass --fence. These flags select it: " + string(e)
+	return "nothing was changed because the key has a scope, so --yes requires --scope or --fence; select the record with " + string(e)
 }
 
 // Is gives the error the exit status of a record that was not found.
@@ -110,7 +110,7 @@ func (scopeNeededError) Is(target error) bool { return target == admin.ErrNotFou
 func forgetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget KEY",
-		Short: "Delete a record, so that the next call runs the function again",
+		Short: "Delete a record so that the next call runs the function again",
 		Long: `forget deletes a key's record, so the next call runs the function as if the key were new. If the function moves money,
 it moves money again.
 
@@ -128,14 +128,15 @@ lost. To run the job instead, use idem retry.
 			return err
 		}
 		question, done := addWarningToMessages(r.ForgetWarning(),
-			"Delete this record, and let the next call run the function again?", "Done. "+localCacheWarning)
+			"The next call will run the function again, even if it already took effect. Delete this record?",
+			"Record deleted. The next call runs the function again.\n"+localCacheWarning)
 		switch {
 		case r.Unsent():
-			question = "This is the only copy of an unsent job of idem.Later; idem retry would run it. Delete it, so that it never runs?"
-			done = "Done. An unsent job of idem.Later is deleted with its input, and will never run."
+			question = "This is the only copy of an unsent job, which idem retry can still run. Delete it so that it never runs?"
+			done = "Deleted the unsent job and its input. The job will never run."
 		case r.OnlyCopy():
-			question = "This is the only copy of a job of idem.Later, which may not have sent its event. Delete it, so that it never runs again?"
-			done = "Done. The only copy of a job of idem.Later is deleted with its input. If it had not sent its event, that is lost."
+			question = "This is the only copy of a job that may not have sent its event. Delete it so that it never runs again?"
+			done = "Deleted the job's only copy and its input. Its event is lost unless it was already sent."
 		}
 		return f.confirmAndApply(cmd, &r, question, done, func(r admin.Record) error {
 			return s.Forget(cmd.Context(), r, f.reason)

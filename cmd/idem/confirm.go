@@ -21,7 +21,7 @@ var errNotConfirmed = errors.New("nothing was changed")
 func confirm(cmd *cobra.Command, question string) error {
 	in, ok := cmd.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
-		return fmt.Errorf("%w: there is no terminal on which you could confirm it; add --yes", errNotConfirmed)
+		return fmt.Errorf("%w because confirmation requires a terminal; add --yes to skip the prompt", errNotConfirmed)
 	}
 	_, _ = fmt.Fprint(cmd.ErrOrStderr(), admin.Printable(question), " [y/N] ")
 	answer := make(chan string, 1)

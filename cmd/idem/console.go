@@ -28,9 +28,9 @@ With --actions, you can also record what happened to a key, rerun idem.Later job
 		Args:    requireNoArgs,
 	}
 	flags := cmd.Flags()
-	port := flags.Uint16("port", 0, "the port on 127.0.0.1 (default: any free port)")
-	results := flags.Bool("results", false, "show stored results, failures and inputs, which can hold personal data")
-	actions := flags.Bool("actions", false, "let the page change records")
+	port := flags.Uint16("port", 0, "the port to listen on at 127.0.0.1 (default: any free port)")
+	results := flags.Bool("results", false, "show stored results, failures, and inputs, which can contain personal data")
+	actions := flags.Bool("actions", false, "allow changing records from the console")
 	who := flags.String("who", userName(), "your name, for the audit log")
 	audit := flags.String("audit-log", "", "also append the audit log to this file")
 	setRunWithDriver(cmd, audit, func(cmd *cobra.Command, _ []string, d driver.Driver, log *slog.Logger) error {
@@ -65,7 +65,7 @@ func serveConsole(cmd *cobra.Command, pages http.Handler, port uint16, log *slog
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelWarn)}
 	ended := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer ended()
-	_, _ = fmt.Fprintf(cmd.OutOrStdout(), "Open http://%s%s in your browser. Ctrl-C ends the console.\n", listener.Addr(), path)
+	_, _ = fmt.Fprintf(cmd.OutOrStdout(), "Open http://%s%s in your browser. Press Ctrl-C to stop the console.\n", listener.Addr(), path)
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}

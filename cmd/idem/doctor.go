@@ -24,20 +24,20 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check a store's schema and settings, and suggest fixes",
 		Long: `doctor connects to a store and checks its schema and settings for each guarantee that it supports. It also claims and
-releases a test key and compares clocks, printing "clock as here" if the store's clock agrees with this machine's. If
+releases a test key and compares clocks, reporting "in sync" if the store's clock agrees with this machine's. If
 anything needs to change, it prints instructions below the table and exits with status 1.`,
 		Example: "  idem doctor --store redis://cache --guarantee at-least-once",
 		Args:    requireNoArgs,
 	}
 	names := []string{guaranteeName(driver.AtLeastOnce), guaranteeName(driver.AtMostOnce), guaranteeName(driver.ExactlyOnce)}
-	only := cmd.Flags().StringSlice("guarantee", nil, "check only for this guarantee: "+strings.Join(names, ", ")+" (default all)")
+	only := cmd.Flags().StringSlice("guarantee", nil, "check only these guarantees: "+strings.Join(names, ", ")+" (default all)")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	_ = cmd.RegisterFlagCompletionFunc("guarantee", cobra.FixedCompletions(names, cobra.ShellCompDirectiveNoFileComp))
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		for i, name := range *only {
 			(*only)[i] = syntax.Word(name)
 			if !slices.Contains(names, (*only)[i]) {
-				return fmt.Errorf("there is no guarantee %q: use %s", name, strings.Join(names, ", "))
+				return fmt.Errorf("invalid --guarantee %q; must be one of %s", name, strings.Join(names, ", "))
 			}
 		}
 		h, err := s.Examine(cmd.Context())
@@ -54,7 +54,7 @@ anything needs to change, it prints instructions below the table and exits with 
 			showHealth(cmd.OutOrStdout(), &h)
 		}
 		if err == nil && !h.Fit() {
-			err = errors.New("the store is not fit for use: follow the advice above")
+			err = errors.New("the store failed a check; see the problems above")
 		}
 		return err
 	})
@@ -66,7 +66,7 @@ func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
 		if !supported && slices.Contains(names, guaranteeName(g)) {
-			problem := fmt.Sprintf("The store %s does not support %s. Use another guarantee or another store.", h.Driver, guaranteeName(g))
+			problem := fmt.Sprintf("The %s store does not support %s. Use a different guarantee or store.", h.Driver, guaranteeName(g))
 			h.Guarantees = append(h.Guarantees, admin.Fitness{Guarantee: g, Problem: problem})
 		}
 	}
@@ -126,7 +126,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 		t.AppendRow(table.Row{guaranteeName(f.Guarantee), answer})
 		add(f.Problem)
 		if f.Problem != "" && f.Guarantee == driver.AtLeastOnce {
-			add("If a table or an index is missing or has an old version, run idem migrate.")
+			add("If a table or index is missing or outdated, run idem migrate.")
 		}
 		for _, w := range f.Warnings {
 			add(w)
@@ -134,7 +134,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 	}
 	add(h.Problem)
 	if h.ClockAhead.Abs() > maxClockSkew && !h.UsesLocalClock {
-		add("The clocks differ. Leases do not depend on that, but the times that you see do: synchronize both machines.")
+		add("The store's clock differs from this machine's. Leases aren't affected, but displayed times are, so synchronize the clocks.")
 	}
 	t.Render()
 	for _, text := range advice {
@@ -152,10 +152,10 @@ func describeClock(h *admin.Health) string {
 func formatClockOffset(ahead time.Duration) string {
 	switch gap := ahead.Abs().Round(time.Second); {
 	case gap == 0:
-		return "as here"
+		return "in sync"
 	case ahead > 0:
-		return fmt.Sprint(gap, " ahead of the clock here")
+		return fmt.Sprint(gap, " ahead of this machine")
 	default:
-		return fmt.Sprint(gap, " behind the clock here")
+		return fmt.Sprint(gap, " behind this machine")
 	}
 }

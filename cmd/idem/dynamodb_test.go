@@ -75,9 +75,9 @@ func TestCommandsCheckTheDynamoDBTableButNeverCreateIt(t *testing.T) {
 		{"migrate", withoutIndex, 1, `lacks the global secondary index "due"`},
 		{"migrate", withoutTTL, 0, "TTL is off"},
 		{"migrate", ready, 0, "up to date"},
-		{"doctor", ready, 0, "as here"},
+		{"doctor", ready, 0, "in sync"},
 		{"purge", ready, 0, "0 expired records"},
-		{"show pay-42", ready, 3, "there is no record"},
+		{"show pay-42", ready, 3, "no record found"},
 	} {
 		got := command(t, append(strings.Fields(step.command), "--store", "dynamodb://"+step.table)...)
 		if got.status != step.status || !strings.Contains(got.stdout+got.stderr, step.text) {
@@ -95,7 +95,7 @@ func TestDoctorShowsHowFarDynamoDBsClockIsOff(t *testing.T) {
 	for ahead, direction := range map[time.Duration]string{offset: "ahead of", -offset: "behind"} {
 		proxy.SetClockAhead(ahead)
 		got := command(t, "doctor", "--store", store)
-		row := regexp.MustCompile(`2h\d+m\d+s ` + direction + " the clock here")
+		row := regexp.MustCompile(`2h\d+m\d+s ` + direction + " this machine")
 		if got.status != 0 || !row.MatchString(got.stdout) || strings.Count(got.stdout, "ynchronize") != 1 {
 			t.Errorf("got %+v, want status 0, a row that matches %q, and the driver's warning once", got, row)
 		}

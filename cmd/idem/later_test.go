@@ -93,7 +93,7 @@ func unsent(t *testing.T) (address string, resume func() []string) {
 func TestShowSaysWhatWaitsAndWhy(t *testing.T) {
 	t.Parallel()
 	address, _ := unsent(t)
-	for key, texts := range map[string][]string{"waiting": {"last error", "next try", "from now"}, "dead": {"idem retry sends it again"}} {
+	for key, texts := range map[string][]string{"waiting": {"last error", "next try", "from now"}, "dead": {"resend it with idem retry"}} {
 		out := command(t, "show", key, "--operation", "events", "--scope", "publish", "--store", address).stdout
 		for _, text := range append(texts, `no topic \x1b[2J`, "blue kettle") {
 			if !strings.Contains(out, text) {

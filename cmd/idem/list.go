@@ -39,7 +39,7 @@ your code or an operator determined that the run had no effect beyond its finish
 	var p admin.ListParams
 	flags := cmd.Flags()
 	flags.StringVar(&p.Operation, "operation", "", "show only this operation's records")
-	status := flags.String("status", "", "only records with this status: "+strings.Join(statusNames(), ", "))
+	status := flags.String("status", "", "show only records with this status: "+strings.Join(statusNames(), ", "))
 	flags.IntVar(&p.Limit, "limit", admin.DefaultLimit, "the maximum number of records to show, even with --scan 0 and --json")
 	flags.IntVar(&p.Scan, "scan", admin.DefaultScan,
 		"approximate number of records to read, or 0 for all (with --status, a SQL server may read many more)")
@@ -49,7 +49,7 @@ your code or an operator determined that the run had no effect beyond its finish
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statusNames(), cobra.ShellCompDirectiveNoFileComp))
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		if p.Status = admin.Status(syntax.Word(*status)); p.Status != "" && !p.Status.Known() {
-			return fmt.Errorf("%q is no status: use %s", *status, strings.Join(statusNames(), ", "))
+			return fmt.Errorf("invalid --status %q; must be one of %s", *status, strings.Join(statusNames(), ", "))
 		}
 		if p.Limit < 1 {
 			return fmt.Errorf("invalid --limit %d; must be at least 1", p.Limit)
@@ -140,13 +140,13 @@ func printPageNotes(out io.Writer, page *admin.Page, operation string) {
 	case operation != "":
 		_, _ = fmt.Fprintf(out, "No matching records for operation %q. Check the spelling, because a wrong name also matches nothing.\n", operation)
 	default:
-		_, _ = fmt.Fprintln(out, "No records were found.")
+		_, _ = fmt.Fprintln(out, "No matching records.")
 	}
 	if slices.ContainsFunc(page.Records, func(r admin.Record) bool { return needsHex(r.Name) }) {
 		_, _ = fmt.Fprintln(out, `To pass a key or scope that begins with "hex:" to another command, add --hex.`)
 	}
 	if b := page.Backlog; b.Calls > 0 {
-		_, _ = fmt.Fprintf(out, "Jobs of idem.Later without an outcome: %s. The oldest was stored %s.\n",
+		_, _ = fmt.Fprintf(out, "Jobs without an outcome: %s. The oldest was stored %s.\n",
 			formatCount(b.Calls, page), humanize.Time(b.Since))
 	}
 	notePartialScan(out, page)
@@ -162,20 +162,20 @@ func formatCount(n int, page *admin.Page) string {
 
 func noteLimit(out io.Writer, page *admin.Page) {
 	if shown := len(page.Records); page.Found > shown {
-		_, _ = fmt.Fprintf(out, "%d of %s records are shown. --limit shows more.\n", shown, formatCount(page.Found, page))
+		_, _ = fmt.Fprintf(out, "Showing %d of %s records. Raise --limit to see more.\n", shown, formatCount(page.Found, page))
 	}
 }
 
 func notePartialScan(out io.Writer, page *admin.Page) {
 	if page.Partial {
-		_, _ = fmt.Fprintf(out, "Only %s records of the store were read. --scan 0 reads all of them.\n", humanize.Comma(int64(page.Scanned)))
+		_, _ = fmt.Fprintf(out, "Read only %s of the store's records. Use --scan 0 to read them all.\n", humanize.Comma(int64(page.Scanned)))
 	}
 }
 
 // requireNoArgs checks the arguments of a command that takes none.
 func requireNoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return fmt.Errorf("there is an unexpected argument %q: %s takes only flags", args[0], cmd.CommandPath())
+		return fmt.Errorf("unexpected argument %q; %s takes only flags", args[0], cmd.CommandPath())
 	}
 	return nil
 }

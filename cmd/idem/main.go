@@ -51,7 +51,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer
 	_, _ = fmt.Fprintf(stderr, "%s: %s\n", cmd.CommandPath(), text)
 	status := exitStatus(err)
 	if status == exitUsage {
-		_, _ = fmt.Fprintf(stderr, "%s --help shows how to use it.\n", cmd.CommandPath())
+		_, _ = fmt.Fprintf(stderr, "Run '%s --help' for usage.\n", cmd.CommandPath())
 	}
 	return status
 }
@@ -96,11 +96,11 @@ Set $IDEM_STORE to the store's URL. You can override it with --store, but a pass
 users of the machine. Append #NAME to the URL if your program uses a custom table, collection, or Redis prefix.
 
 Exit statuses:
-  0  done
+  0  success
   1  failure, such as an unresponsive store; doctor: the schema or a setting must be changed;
      probe: a repeated request ran again
   2  invalid command line
-  3  no such record, or --scope is missing
+  3  no record found (the function may still have run), or --scope is missing
   4  nothing was changed, because you didn't confirm, or the record changed, is running, or has a known outcome;
      retry: there is no job that can run`,
 		Version:       version(),

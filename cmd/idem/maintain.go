@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -32,7 +33,7 @@ On DynamoDB, it only checks the table. Create the table yourself, as shown in
 		Example: "  idem migrate --store postgres://idem@db/idem --print > idem.sql",
 		Args:    requireNoArgs,
 	}
-	printOnly := cmd.Flags().Bool("print", false, "print the SQL of all schema versions, also of applied ones, and change nothing")
+	printOnly := cmd.Flags().Bool("print", false, "print the SQL for every schema version, including those already applied, without running it")
 	address := addStoreFlag(cmd)
 	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, _ []string) error {
 		url, err := address()
@@ -51,7 +52,7 @@ On DynamoDB, it only checks the table. Create the table yourself, as shown in
 		}
 		out := cmd.OutOrStdout()
 		if len(steps) == 0 {
-			_, err = fmt.Fprintln(out, "Redis has no tables: there is nothing to do.")
+			_, err = fmt.Fprintln(out, "Redis has no tables, so there's nothing to migrate.")
 			return err
 		}
 		if *printOnly {
@@ -75,7 +76,7 @@ On DynamoDB, it only checks the table. Create the table yourself, as shown in
 
 func migrateMongoDB(cmd *cobra.Command, url string, printOnly bool) error {
 	if printOnly {
-		return errors.New("there is no SQL for MongoDB: run idem migrate without --print to create the collection and its indexes")
+		return errors.New("MongoDB has no SQL to print; remove --print to create the collection and its indexes")
 	}
 	store, err := stores.Open(cmd.Context(), url, stores.Options{})
 	if err != nil {
@@ -88,7 +89,7 @@ func migrateMongoDB(cmd *cobra.Command, url string, printOnly bool) error {
 
 func checkDynamoDBTable(cmd *cobra.Command, url string, printOnly bool) error {
 	if printOnly {
-		return errors.New("there is no SQL for DynamoDB: create the table with Terraform or the AWS CLI, as shown in " + dynamoDBTableGuide)
+		return errors.New("DynamoDB has no SQL to print; create the table with Terraform or the AWS CLI, as shown in " + dynamoDBTableGuide)
 	}
 	store, err := stores.Open(cmd.Context(), url, stores.Options{})
 	if err != nil {
@@ -119,7 +120,7 @@ interrupt it at any time.`,
 		Example: "  idem purge --store postgres://idem@db/idem",
 		Args:    requireNoArgs,
 	}
-	scan := cmd.Flags().Bool("scan", false, "also read all records, to erase the expired results that earlier versions of idem have stored")
+	scan := cmd.Flags().Bool("scan", false, "also scan all records to erase expired results that earlier versions of idem stored")
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		progress := func(int) {}
 		if file, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(file.Fd())) {
@@ -136,22 +137,24 @@ interrupt it at any time.`,
 
 // purge deletes and erases what has expired, and prints the numbers.
 func purge(cmd *cobra.Command, s *admin.Store, scan bool, progress func(int)) error {
-	count := func(n int) string { return humanize.Comma(int64(n)) }
+	count := func(n int, noun string) string {
+		return humanize.Comma(int64(n)) + " " + english.PluralWord(n, noun, "")
+	}
 	res, err := s.Purge(cmd.Context(), progress)
 	if err != nil {
-		return fmt.Errorf("%s records were deleted before an error occurred: %w", count(res.Purged), err)
+		return fmt.Errorf("failed after deleting %s: %w", count(res.Purged, "record"), err)
 	}
 
-	report := count(res.Purged) + " expired records were deleted.\n"
+	report := "Deleted " + count(res.Purged, "expired record") + ".\n"
 	if res.Erased > 0 {
-		report += count(res.Erased) + " expired results were erased; their tombstones stay.\n"
+		report += "Erased " + count(res.Erased, "expired result") + ". Tombstones were kept.\n"
 	}
 	if scan {
 		tombstones, err := s.EraseTombstones(cmd.Context(), progress)
 		if err != nil {
 			return err
 		}
-		report += "None of the " + count(tombstones) + " tombstones has a result now.\n"
+		report += "Scanned " + count(tombstones, "tombstone") + " and erased any remaining results.\n"
 	}
 	_, err = fmt.Fprint(cmd.OutOrStdout(), report)
 	return err

@@ -51,8 +51,8 @@ func TestDoctorReportsMissingTablesAndMigrateCreatesThem(t *testing.T) {
 			t.Errorf("got %+v, want the status 0 and a text with \"up to date\"", got)
 		}
 	}
-	if got := command(t, "doctor", "--store", address); got.status != 0 || !strings.Contains(got.stdout, "as here") {
-		t.Errorf("got %+v, want the status 0 and a text with \"as here\"", got)
+	if got := command(t, "doctor", "--store", address); got.status != 0 || !strings.Contains(got.stdout, "in sync") {
+		t.Errorf("got %+v, want the status 0 and a text with \"in sync\"", got)
 	}
 }
 

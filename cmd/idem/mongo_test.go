@@ -32,13 +32,13 @@ func TestOnlyMigrateCreatesTheCollectionOfMongoDB(t *testing.T) {
 		text    string
 	}{
 		{"doctor", 1, "idem migrate"},
-		{"migrate --print", 1, "without --print"},
+		{"migrate --print", 1, "remove --print"},
 		{"list", 1, "has no collection"},
 		{"show pay-42", 1, "has no collection"},
 		{"migrate", 0, "up to date"},
 		{"migrate", 0, "up to date"},
-		{"doctor", 0, "as here"},
-		{"show pay-42", 3, "there is no record"},
+		{"doctor", 0, "in sync"},
+		{"show pay-42", 3, "no record found"},
 	} {
 		got := command(t, append(strings.Fields(step.command), "--store", store)...)
 		if got.status != step.status || !strings.Contains(got.stdout+got.stderr, step.text) {

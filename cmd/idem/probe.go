@@ -29,7 +29,7 @@ whose response includes a new number or timestamp on every run.`,
 		Example: `  idem probe https://test.example.com/payments -d '{"amount":500}' --other-data '{"amount":900}' -H "Authorization: Bearer $TOKEN"`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return errors.New("give exactly one URL")
+				return fmt.Errorf("expected one URL, got %d arguments", len(args))
 			}
 			return nil
 		},
@@ -42,20 +42,20 @@ whose response includes a new number or timestamp on every run.`,
 	flags.StringVar(&t.OtherURL, "other-url", "", "another URL that accepts the request")
 	flags.StringVar(&t.KeyHeader, "key-header", "Idempotency-Key", "the header that carries the key")
 	flags.IntVar(&t.Parallel, "parallel", 5, "the number of concurrent requests")
-	headers := flags.StringArrayP("header", "H", nil, "a header of the requests, as \"Name: value\"; give the flag again for more")
+	headers := flags.StringArrayP("header", "H", nil, `a request header, as "Name: value"; can be repeated`)
 	timeout := flags.Duration("timeout", 30*time.Second, "how long to wait for a response")
-	yes := flags.BoolP("yes", "y", false, "do not ask for confirmation")
+	yes := flags.BoolP("yes", "y", false, "skip the confirmation prompt")
 	asJSON := flags.Bool("json", false, "print JSON")
 	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, args []string) error {
 		t.URL, t.Client = args[0], probeClient(*timeout)
 		if t.Parallel < 2 {
-			return errors.New("--parallel must be 2 or more")
+			return fmt.Errorf("invalid --parallel %d; must be at least 2", t.Parallel)
 		}
 		if err := setHeaders(t.Header, *headers); err != nil {
 			return err
 		}
 		if !*yes {
-			if err := confirm(cmd, fmt.Sprintf("Send up to %d requests, which may have effects, to %s?", t.Parallel+6, t.URL)); err != nil {
+			if err := confirm(cmd, fmt.Sprintf("These requests may have real effects. Send up to %d to %s?", t.Parallel+6, t.URL)); err != nil {
 				return err
 			}
 		}
@@ -69,7 +69,7 @@ whose response includes a new number or timestamp on every run.`,
 			showFindings(cmd, findings)
 		}
 		if err == nil && slices.ContainsFunc(findings, func(f probe.Finding) bool { return f.Unsafe }) {
-			err = errors.New("a repeated request has run again: it is not safe to retry")
+			err = errors.New("a repeated request ran again, so the API is not safe to retry")
 		}
 		return err
 	})
@@ -82,7 +82,7 @@ func setHeaders(to http.Header, lines []string) error {
 	for _, line := range lines {
 		name, value, ok := strings.Cut(line, ":")
 		if !ok {
-			return fmt.Errorf("the header %q has no colon: write \"Name: value\"", line)
+			return fmt.Errorf("invalid header %q; must have the form \"Name: value\"", line)
 		}
 		to.Set(strings.TrimSpace(name), strings.TrimSpace(value))
 	}
@@ -123,5 +123,5 @@ func showFindings(cmd *cobra.Command, findings []probe.Finding) {
 		t.AppendRow(table.Row{f.Test, f.Answer, f.Draft, f.Verdict})
 	}
 	t.Render()
-	_, _ = fmt.Fprintln(cmd.OutOrStdout(), "\nThe draft is", ietfDraftURL)
+	_, _ = fmt.Fprintln(cmd.OutOrStdout(), "\nIETF draft:", ietfDraftURL)
 }

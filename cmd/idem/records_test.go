@@ -133,15 +133,15 @@ func TestExitStatusSaysWhyNothingWasChanged(t *testing.T) {
 	}{
 		{0, "ch_7", []string{"show", "pay-42", "--store", address}},
 		{0, "tenant 7", []string{"show", "twice", "--operation", "payments", "--store", address}},
-		{1, "no store: give --store", []string{"list"}},
-		{1, "is no status: use unknown, stuck", []string{"list", "--status", "lost", "--store", address}},
+		{1, "no store specified; set IDEM_STORE or --store", []string{"list"}},
+		{1, `invalid --status "lost"; must be one of unknown, stuck`, []string{"list", "--status", "lost", "--store", address}},
 		{1, `--operation "payments" --scope "tenant 7"`, []string{"show", "twice", "--store", address}},
 		{1, "no such file", []string{"list", "--store", address + "x"}},
 		{2, "unknown flag", []string{"list", "--stauts", "unknown"}},
-		{3, "there is no record", []string{"show", "pay-43", "--store", address}},
-		{3, "there is no record", []string{"show", "pay-42", "--operation", "refunds", "--store", address}},
-		{4, "only a record without an outcome", []string{"resolve", "pay-42", "--not-run", "--why", "x", "--yes", "--store", address}},
-		{4, "its fence is", []string{"forget", "pay-42", "--why", "x", "--yes", "--fence", "1", "--store", address}},
+		{3, "no record found", []string{"show", "pay-43", "--store", address}},
+		{3, "no record found", []string{"show", "pay-42", "--operation", "refunds", "--store", address}},
+		{4, "cannot resolve the record because its status is succeeded", []string{"resolve", "pay-42", "--not-run", "--why", "x", "--yes", "--store", address}},
+		{4, "expected fence 1, found", []string{"forget", "pay-42", "--why", "x", "--yes", "--fence", "1", "--store", address}},
 	} {
 		if got := command(t, row.args...); got.status != row.status || !strings.Contains(got.stdout+got.stderr, row.says) {
 			t.Errorf("%q: got %+v\n\twant the status %d and %q", row.args, got, row.status, row.says)

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-const possibleEffect = "may have had its effect"
+const possibleEffect = "may have taken effect"
 
 // releaseWithoutEffect runs a function that finishes the steps, and then cannot reach its provider.
 func releaseWithoutEffect(t *testing.T, op *idem.Operation, key string, steps ...string) {

@@ -42,9 +42,9 @@ func TestHTTPOutcomeIsCheckedAndCanBeReplaced(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "body.json")
 	testenv.Must(t, os.WriteFile(file, []byte("\ufeff{}"), 0o600))
 	wantChange(t, address, exitNotChanged, "--replace --fence "+fence, "resolve", "k", "--http-status", "201")
-	wantChange(t, address, exitFailed, "needs --fence", "resolve", "k", "--http-status", "201", "--replace")
+	wantChange(t, address, exitFailed, "requires --fence", "resolve", "k", "--http-status", "201", "--replace")
 	wantChange(t, address, exitDone, "correct to HTTP 201", "resolve", "k", "--http-status", "201", "--http-body-file", file, "--replace", "--fence", fence)
-	wantChange(t, address, exitNotChanged, "has changed", "resolve", "k", "--not-run", "--replace", "--fence", fence)
+	wantChange(t, address, exitNotChanged, "the record changed", "resolve", "k", "--not-run", "--replace", "--fence", fence)
 
 	if got, err := retry(); shown.Status != "failed" || got.Status != 201 || string(got.Body) != "{}" {
 		t.Errorf("the 402 was shown as %s, and the retry got %+v, %v; want failed, and 201 with {}", shown.Status, got, err)
@@ -57,10 +57,10 @@ func TestChangeLeavesARecordThatWasNotNamed(t *testing.T) {
 	attempt(t, operation(t, open(t, address), "payments", idem.AtMostOnce), "k", nil, idem.WithScope("ann"))
 
 	wantChange(t, address, exitNotFound, `--scope "ann"`, "forget", "k", "--operation", "payments")
-	wantChange(t, address, exitFailed, "is empty", "forget", "k", "--operation", "")
-	wantChange(t, address, exitNotChanged, "not 0", "forget", "k", "--fence", "0")
-	wantChange(t, address, exitNotChanged, "not unknown", "forget", "k", "--if-status", "unknown")
-	wantChange(t, address, exitDone, "Done", "forget", "k", "--operation", "payments", "--scope", "ann")
+	wantChange(t, address, exitFailed, "--operation must not be empty", "forget", "k", "--operation", "")
+	wantChange(t, address, exitNotChanged, "expected fence 0, found", "forget", "k", "--fence", "0")
+	wantChange(t, address, exitNotChanged, "expected status unknown, found", "forget", "k", "--if-status", "unknown")
+	wantChange(t, address, exitDone, "Record deleted", "forget", "k", "--operation", "payments", "--scope", "ann")
 }
 
 func TestUnfinishedCallShowsItsStepsAsTextAndCanBeEnded(t *testing.T) {

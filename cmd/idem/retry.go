@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/idem-go/idem/driver"
@@ -20,7 +21,7 @@ func retryCommand() *cobra.Command {
 --function, it does this for all of a handler's waiting jobs.
 
 Given a dead letter's key, retry requeues that job. This requires the job's input, which an operation created by
-idem.New keeps automatically. One created by idem.NewOperation needs idem.WithDeadLetterInput.
+idem.New keeps automatically. Other operations need idem.WithDeadLetterInput.
 
 Because an event often shares a key with its request, retry ignores records that aren't idem.Later jobs.
 
@@ -30,18 +31,20 @@ Because an event often shares a key with its request, retry ignores records that
 	}
 	f := addChangeFlags(cmd)
 	f.record.onlyJobs = true
-	function := cmd.Flags().String("function", "", "instead of a key: the name of a job handler, as passed to idem.Later")
+	function := cmd.Flags().String("function", "", "retry all waiting jobs for this handler (the name passed to idem.Later) instead of one key")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		given := cmd.Flags().Changed
 		switch {
 		case !given("function") && len(args) == 0:
-			return errors.New("give a key, or --operation and --function")
+			return errors.New("specify a key, or both --operation and --function")
 		case !given("function"):
 			return requireKeyArg(cmd, args)
 		case len(args) > 0, given("scope"), given("fence"), given("if-status"):
-			return errors.New("--function selects all waiting jobs of a handler: leave out the key, --scope, --fence and --if-status")
-		case identity.Blank(*function), identity.Blank(f.record.operation):
-			return errors.New("--function needs a name, and --operation")
+			return errors.New("--function selects all of a handler's waiting jobs; don't combine it with a key, --scope, --fence, or --if-status")
+		case identity.Blank(*function):
+			return errors.New("--function must not be blank")
+		case identity.Blank(f.record.operation):
+			return errors.New("--function requires --operation")
 		}
 		return nil
 	}
@@ -57,11 +60,11 @@ Because an event often shares a key with its request, retry ignores records that
 		case r.Status == admin.Running:
 			return admin.ErrRunning
 		case r.Status == admin.Unfinished && r.State == driver.StateReleased:
-			return fmt.Errorf("%w; this is an unfinished call, which \"idem resolve --not-run\" resumes at once", admin.ErrNotUnsent)
+			return fmt.Errorf(`%w; to resume this unfinished call immediately, use "idem resolve --not-run"`, admin.ErrNotUnsent)
 		case !r.Unsent():
-			return fmt.Errorf("%w: the status of this record is %s", admin.ErrNotUnsent, r.Status)
+			return fmt.Errorf("the record's status is %s; %w (see idem.WithDeadLetterInput)", r.Status, admin.ErrNotUnsent)
 		}
-		return f.confirmAndApply(cmd, &r, "Let Resume run this job now?", "Done. The job is due now, and Operation.Resume runs it.",
+		return f.confirmAndApply(cmd, &r, "Have Resume run this job now?", "The job is now due and will run when Resume picks it up.",
 			func(r admin.Record) error { return s.Retry(cmd.Context(), r, f.reason) })
 	})
 	return cmd
@@ -71,7 +74,7 @@ Because an event often shares a key with its request, retry ignores records that
 func (f *changeFlags) retryAll(cmd *cobra.Command, s *admin.Store, function string) error {
 	operation := f.record.operation
 	if !f.yes {
-		if err := confirm(cmd, fmt.Sprintf("Let Resume run all waiting jobs of %q in the operation %q now?", function, operation)); err != nil {
+		if err := confirm(cmd, fmt.Sprintf("Have Resume run all waiting %q jobs in operation %q now?", function, operation)); err != nil {
 			return err
 		}
 	}
@@ -79,11 +82,11 @@ func (f *changeFlags) retryAll(cmd *cobra.Command, s *admin.Store, function stri
 	n, err := s.RetryAll(cmd.Context(), operation, function, f.reason)
 	switch {
 	case err != nil:
-		return fmt.Errorf("not all jobs were made due, only %d: %w", n, err)
+		return fmt.Errorf("could make only %s due: %w", english.Plural(n, "job", ""), err)
 	case n == 0:
-		return fmt.Errorf("%w: no job waits for the handler %q in the operation %q; \"idem list --status waiting\" shows the names",
+		return fmt.Errorf("%w because no %q jobs are waiting in operation %q; check the names with \"idem list --status waiting\"",
 			errNotConfirmed, function, operation)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Done. Jobs that are due now: %s. Operation.Resume runs them.\n", humanize.Comma(int64(n)))
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Jobs now due: %s. They'll run when Resume picks them up.\n", humanize.Comma(int64(n)))
 	return err
 }

@@ -26,7 +26,7 @@ func serveCommand() *cobra.Command {
 		Use:   "serve",
 		Short: "Make an HTTP service safe to retry",
 		Long: `serve runs a reverse proxy that adds Idempotency-Key support to an HTTP service, so that clients can safely retry
-requests. See docs/how-to/run-the-gateway.md.`,
+requests. See https://github.com/idem-go/idem/blob/main/docs/how-to/run-the-gateway.md`,
 		Example: "  idem serve --upstream http://127.0.0.1:9000",
 		Args:    requireNoArgs,
 	}
@@ -50,12 +50,12 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 	case "json":
 		logger := slog.New(slog.NewJSONHandler(stderr, &slog.HandlerOptions{ReplaceAttr: durationAsText}))
 		if err := runGateway(ctx, c, logger); err != nil {
-			logger.Error("the gateway has failed", "error", err)
+			logger.Error("gateway failed", "error", err)
 			return errAlreadyLogged
 		}
 		return nil
 	}
-	return fmt.Errorf("there is no log format %q: use text or json", c.LogFormat)
+	return fmt.Errorf("invalid log format %q; must be text or json", c.LogFormat)
 }
 
 // errAlreadyLogged is returned by a command that has written its error to the JSON log. The program then exits without printing
@@ -101,59 +101,60 @@ func openGatewayStore(ctx context.Context, c gateway.Config, logger *slog.Logger
 	}
 
 	if c.Store == "" && c.Strict {
-		logger.Warn("no store is set, so the records are in a local file; replicas must not do that, because each has its own file, "+
-			"and a retry that reaches another replica runs again; set store or "+storeEnvVar, "store", stores.Name(address))
+		logger.Warn("no store configured; using a local file", "store", stores.Name(address),
+			"hint", "replicas don't share this file, so a retry that reaches another replica runs again; set store or "+storeEnvVar)
 	} else {
-		logger.Info("the store is open", "store", stores.Name(address))
+		logger.Info("store opened", "store", stores.Name(address))
 	}
 	return store.Driver, store.Close, nil
 }
 
 // addServeFlags adds the flags that set c, and returns the path of the configuration file.
 func addServeFlags(flags *pflag.FlagSet, c *gateway.Config) (file *string) {
-	file = flags.String("config", "", "a YAML file with the configuration; flags override it, except the settings of its routes")
+	file = flags.String("config", "", "a YAML configuration file; flags override everything in it except per-route settings")
 	text := func(to *string, name, otherwise, usage string) {
 		flags.StringVar(to, name, "", fmt.Sprintf("%s (default %s)", usage, otherwise))
 	}
 	duration := func(to *time.Duration, name string, otherwise any, usage string) {
 		flags.Var((*durationFlag)(to), name, fmt.Sprintf("%s (default %v)", usage, otherwise))
 	}
-	flags.StringVar(&c.Upstream, "upstream", "", "the address of the service, for example http://127.0.0.1:9000; required")
-	text(&c.Listen, "listen", gateway.DefaultListen, "the address for clients")
-	text(&c.Admin, "admin", gateway.DefaultAdmin, "the address for /healthz, /readyz and /metrics")
+	flags.StringVar(&c.Upstream, "upstream", "", "the service's URL, such as http://127.0.0.1:9000 (required)")
+	text(&c.Listen, "listen", gateway.DefaultListen, "the address to listen on for clients")
+	text(&c.Admin, "admin", gateway.DefaultAdmin, "the address for /healthz, /readyz, and /metrics")
 	flags.BoolVar(&c.Console, "console", false, "show the store's records at /console/ on the admin address, to anyone who can reach it")
-	text(&c.Store, "store", "$"+storeEnvVar+", or "+gateway.DefaultStore, "the store: "+stores.Forms)
+	text(&c.Store, "store", "$"+storeEnvVar+", or "+gateway.DefaultStore, "the store's URL: "+stores.Forms)
 	flags.IntVar(&c.StoreConnections, "store-connections", 0,
-		fmt.Sprintf("the largest number of connections to a SQL or MongoDB store (default %d)", gateway.DefaultStoreConnections))
-	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it gets 503")
-	duration(&c.CountUnknown, "count-unknown", "off", "how often to scan the store and report its unknown outcomes at /metrics, for example 5m")
-	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers are passed on")
+		fmt.Sprintf("the maximum number of connections to a SQL or MongoDB store (default %d)", gateway.DefaultStoreConnections))
+	duration(&c.StoreTimeout, "store-timeout", gateway.DefaultStoreTimeout, "how long a request waits for the store before it receives a 503")
+	duration(&c.CountUnknown, "count-unknown", "0, which means never", "how often to scan the store and report unknown outcomes at /metrics, such as 5m")
+	flags.StringSliceVar(&c.TrustedProxies, "trusted-proxies", nil, "the addresses or networks of load balancers whose forwarding headers to trust")
 	flags.BoolVar(&c.NoCORS, "no-cors", false, "don't add CORS headers, because a proxy in front of the gateway adds them")
 	flags.BoolVar(&c.Strict, "strict", false, "use safe defaults, and refuse to start if a protected route has no principal setting")
 	flags.BoolVar(&c.AcceptLostWrites, "accept-lost-writes", false, "allow at-most-once on a store that may lose acknowledged writes in a crash")
-	flags.BoolVar(&c.AcceptFailover, "accept-failover", false, "allow at-most-once on a store whose replica may take over without all writes")
+	flags.BoolVar(&c.AcceptFailover, "accept-failover", false, "allow at-most-once on a store that may promote a replica with missing writes")
 	flags.BoolVar(&c.ReuseConnections, "reuse-connections", false,
-		"also send at-most-once requests over idle connections; if the service closes one just then, the outcome is unknown")
-	text(&c.LogFormat, "log-format", "text", "the format of the log: text or json")
-	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long the service, or the body of a request, may send nothing before it is given up")
+		"reuse idle connections for at-most-once requests too; if the service closes one at that moment, the outcome is unknown")
+	text(&c.LogFormat, "log-format", "text", "the log format: text or json")
+	duration(&c.Timeout, "timeout", gateway.DefaultTimeout, "how long to wait for more data from the service or a client's request body")
 	duration(&c.Drain, "drain", gateway.DefaultDrain, "how long running requests may take to finish when the gateway stops")
 	text(&c.Policy.Guarantee, "guarantee", "at-least-once", "the guarantee: at-least-once or at-most-once")
-	text(&c.Policy.Key, "key", "required", "required, optional (requests without a key are not protected) or ignored (no request is protected)")
-	text(&c.Policy.KeyFrom, "key-from", "nowhere", "where else to look for the key: "+gateway.KeySources)
-	text(&c.Policy.Webhook, "webhook", "none", "receive webhooks, whose ID is at "+gateway.KeySources)
-	text(&c.Policy.Compare, "compare", "request", "what must be equal in a duplicate: request, content (query and body) or nothing")
-	text(&c.Policy.Scope, "scope", "each method and path has its own keys", "the name under which all routes share their keys")
-	text(&c.Policy.KeyHost, "key-host", "the host of the request", "the host under which keys are stored")
+	text(&c.Policy.Key, "key", "required",
+		"whether requests need a key: required, optional (requests without one are unprotected), or ignored (all are unprotected)")
+	text(&c.Policy.KeyFrom, "key-from", "none", "where else to look for the key: "+gateway.KeySources)
+	text(&c.Policy.Webhook, "webhook", "none", "receive webhooks, and read their IDs from "+gateway.KeySources)
+	text(&c.Policy.Compare, "compare", "request", "what a duplicate must match: request, content (query and body), or nothing")
+	flags.StringVar(&c.Policy.Scope, "scope", "", "share keys across all routes under this name (by default, each method and path has its own keys)")
+	flags.StringVar(&c.Policy.KeyHost, "key-host", "", "store keys under this host instead of the request's host")
 	flags.IntSliceVar(&c.Policy.NoEffect, "no-effect", nil, "the statuses that mean the service rejected a request without any effect (default 401)")
 	text(&c.Policy.Principal, "principal", "none, with a warning",
-		"the header that says who has sent a request, or none if all callers share their keys")
-	duration(&c.Policy.Lease, "lease", idem.DefaultLeaseTTL, "how long the key of a request stays locked if the gateway dies")
+		"the header that identifies the caller, or none if all callers share keys")
+	duration(&c.Policy.Lease, "lease", idem.DefaultLeaseTTL, "how long a request's key stays locked if the gateway crashes")
 	flags.Var(&c.Policy.Retention, "retention",
-		fmt.Sprintf("how long responses are replayed, or forever (default %v; at-most-once: forever)", idem.DefaultRetention))
-	duration(&c.Policy.Wait.Duration, "wait", "not at all", "how long a duplicate waits for the response to the first request")
-	flags.Var(&c.Policy.MaxBody, "max-body", fmt.Sprintf("the longest request body, in bytes or as in 8MiB (default %d)", idemhttp.DefaultMaxBody))
+		fmt.Sprintf("how long responses are replayed, or forever (default %v, or forever under at-most-once)", idem.DefaultRetention))
+	duration(&c.Policy.Wait.Duration, "wait", "0", "how long a duplicate waits for the first request's response")
+	flags.Var(&c.Policy.MaxBody, "max-body", fmt.Sprintf("the maximum request body size, such as 8MiB (default %d bytes)", idemhttp.DefaultMaxBody))
 	flags.Var(&c.Policy.MaxResponse, "max-response",
-		fmt.Sprintf("the longest response body that is stored, in bytes or as in 2MB (default %d)", idemhttp.DefaultMaxResponse))
+		fmt.Sprintf("the maximum size of a stored response body, such as 2MB (default %d bytes)", idemhttp.DefaultMaxResponse))
 	return file
 }
 
@@ -194,7 +195,7 @@ func fillUnsetConfig(c gateway.Config, path string) (gateway.Config, error) {
 		c = c.Or(fromFile)
 	}
 	if c.Upstream == "" {
-		return c, errors.New("the upstream is missing: give the address of the service, for example --upstream http://127.0.0.1:9000")
+		return c, errors.New("no upstream specified; pass the service's URL, as in --upstream http://127.0.0.1:9000")
 	}
 	c.Store = cmp.Or(c.Store, os.Getenv(storeEnvVar))
 	return c.WithDefaults(), nil

@@ -68,7 +68,7 @@ func TestEveryLineOfAJSONLogIsJSON(t *testing.T) {
 			t.Errorf("got the line %q, want JSON", line)
 		}
 	}
-	if refused.status != exitFailed || !strings.Contains(log, "there is no guarantee") || !strings.Contains(log, `"within":"20s"`) {
+	if refused.status != exitFailed || !strings.Contains(log, "invalid guarantee") || !strings.Contains(log, `"within":"20s"`) {
 		t.Errorf("got the status %d and the log\n%s\nwant 1, the error, and the drain with its unit", refused.status, log)
 	}
 }

@@ -22,7 +22,7 @@ func showCommand() *cobra.Command {
 		Use:   "show KEY",
 		Short: "Show a record and its result",
 		Long: "show prints everything the store knows about a key, including its result as JSON. For an idem.Later job\n" +
-			"that has not succeeded, it also prints the last error, the next try and the input.\n\n" + stepKeyHelp + "\n\n" + recordLookupHelp,
+			"that hasn't succeeded, it also prints the last error, the next attempt's time, and the input.\n\n" + stepKeyHelp + "\n\n" + recordLookupHelp,
 		Example: "  idem show pay-42 --store postgres://idem@db/idem --operation payments",
 		Args:    requireKeyArg,
 	}
@@ -38,8 +38,8 @@ func showCommand() *cobra.Command {
 			return err
 		}
 		if which.fence != 0 && !which.hasFence(r) {
-			return fmt.Errorf("the record with this key has the fence %d, not %d: it has run again, or is another one; leave out --fence to see it",
-				r.Fence, which.fence)
+			return fmt.Errorf("expected fence %d, found %d, so the key ran again or this is a different record; remove --fence to see it",
+				which.fence, r.Fence)
 		}
 		if stepKey.isRequested() {
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), stepKey.keyOf(&r))
@@ -57,7 +57,7 @@ func showCommand() *cobra.Command {
 // requireKeyArg checks the arguments of a command that takes one key.
 func requireKeyArg(_ *cobra.Command, args []string) error {
 	if len(args) != 1 || strings.TrimSpace(args[0]) == "" {
-		return errors.New("give one key, in quotes if it has spaces")
+		return errors.New("specify exactly one key, in quotes if it contains spaces")
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func addRecordFlags(cmd *cobra.Command) *recordFlags {
 	cmd.Flags().StringVar(&f.operation, "operation", "", "the key's operation")
 	cmd.Flags().StringArrayVar(&f.scopes, "scope", nil, "the key's scope; repeat the flag, in order, if it has several")
 	cmd.Flags().Int64Var(&f.fence, "fence", 0,
-		"the fence that the record must have, from the log or from idem show; it also selects one of several records with this key")
+		"the record's expected fence, from the log or idem show; also selects among records with the same key")
 	cmd.Flags().BoolVar(&f.hex, "hex", false, `decode a key, scope, or operation that idem printed as "hex:" and hexadecimal digits`)
 	cmd.SetFlagErrorFunc(addDashedKeyHint)
 	return f
@@ -127,7 +127,7 @@ func (f *recordFlags) search(cmd *cobra.Command, s *admin.Store, key string) (ad
 	name := admin.Name{Operation: f.operation, Scopes: f.scopes, Key: key}
 	switch {
 	case f.operation == "" && len(f.scopes) > 0:
-		return admin.Record{}, errors.New("--scope needs --operation")
+		return admin.Record{}, errors.New("--scope requires --operation")
 	case f.operation != "":
 		r, err := s.Show(cmd.Context(), admin.KeyOf(name))
 		if len(f.scopes) > 0 && errors.Is(err, admin.ErrNotFound) { // as in a program, the name of a job handler is enough as the scope
@@ -160,7 +160,7 @@ func (f *recordFlags) search(cmd *cobra.Command, s *admin.Store, key string) (ad
 		r := &page.Records[i]
 		fmt.Fprintf(&names, "\n  %s  # %s, fence %d", selectingFlags(r), r.Status, r.Fence)
 	}
-	return admin.Record{}, fmt.Errorf("%d records have this key: select one of them with its flags%s", page.Found, names.String())
+	return admin.Record{}, fmt.Errorf("%d records have this key; select one with its flags:%s", page.Found, names.String())
 }
 
 func (f *recordFlags) hasFence(r admin.Record) bool { return f.fence != 0 && r.Fence == f.fence }
@@ -223,7 +223,7 @@ func showRecord(cmd *cobra.Command, r *admin.Record) {
 		row("lease", "expires in "+r.LeaseLeft.Round(time.Second).String())
 	}
 	if r.LifeLeft == driver.RetainForever {
-		row("kept", "for ever")
+		row("kept", "forever")
 	} else if r.LifeLeft > 0 {
 		row("kept", "until "+time.Now().Add(r.LifeLeft).UTC().Format(time.DateTime))
 	}
@@ -270,32 +270,32 @@ func addJobRows(c *admin.Call, row func(name string, value any)) {
 func explainStatus(r *admin.Record) string {
 	switch {
 	case r.Call != nil && r.Call.DeadLetter:
-		return "a dead letter of idem.Later; idem retry sends it again"
+		return "this job is a dead letter; resend it with idem retry"
 	case r.Function() != "" && r.Status == admin.Failed:
-		return "a dead letter of idem.Later; its input was not kept"
+		return "this job is a dead letter whose input was not kept"
 	case r.Status == admin.Released && r.Guarantee == driver.AtMostOnce:
 		effect := "no effect"
 		if len(r.Steps) > 0 {
 			effect += " apart from its finished steps"
 		}
-		return "the program or an operator has found that the last run had " + effect + "; the next call runs the function"
+		return "your code or an operator determined that the last run had " + effect + "; the next call runs the function"
 	}
 	return statusExplanations[r.Status]
 }
 
 // statusExplanations says what a status means for the next call.
 var statusExplanations = map[admin.Status]string{
-	admin.Unknown:    "the function may have run; find out, and use idem resolve",
-	admin.Stuck:      "its process has died; the next call runs the function",
+	admin.Unknown:    "the function may have run; check whether it took effect, then use idem resolve",
+	admin.Stuck:      "the lease expired, usually after a crash, and the run may have taken effect; the next call runs the function again",
 	admin.Unfinished: "Operation.Resume or the next call finishes the function",
 	admin.Damaged:    "the record cannot be read",
-	admin.Running:    "a call runs the function now",
-	admin.Waiting:    "a job of idem.Later; Operation.Resume runs it until it succeeds",
-	admin.Succeeded:  "duplicates get the result",
-	admin.Failed:     "duplicates get the failure",
-	admin.Completed:  "duplicates get the outcome",
-	admin.Expired:    "the outcome is no longer kept, and the function does not run again",
-	admin.Released:   "the last run has no stored outcome, and may have had its effect; the next call runs the function",
+	admin.Running:    "a call is running the function now",
+	admin.Waiting:    "Operation.Resume runs this job until it succeeds",
+	admin.Succeeded:  "duplicates receive the result",
+	admin.Failed:     "duplicates receive the failure",
+	admin.Completed:  "duplicates receive the outcome",
+	admin.Expired:    "the function already ran and won't run again, but its outcome is no longer kept",
+	admin.Released:   "the last run has no stored outcome but may have taken effect; the next call runs the function",
 }
 
 func formatTime(t time.Time) string {

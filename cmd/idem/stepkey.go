@@ -33,7 +33,7 @@ func (f *stepKeyFlags) isRequested() bool { return f.cmd.Flags().Changed("purpos
 
 func (f *stepKeyFlags) check() error {
 	if len(f.steps) > 0 && !f.isRequested() {
-		return errors.New("--step names the step that sent a key; add --purpose")
+		return errors.New("--step requires --purpose")
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const storeEnvVar = "IDEM_STORE"
 
 // addStoreFlag adds --store, and returns a function that returns the URL.
 func addStoreFlag(cmd *cobra.Command) func() (string, error) {
-	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store: %s (default $%s)", stores.Forms, storeEnvVar))
+	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store's URL: %s (default $%s)", stores.Forms, storeEnvVar))
 	return func() (string, error) {
 		if *flag != "" {
 			return *flag, nil
@@ -28,7 +28,7 @@ func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 		if address := os.Getenv(storeEnvVar); address != "" {
 			return address, nil
 		}
-		return "", fmt.Errorf("no store: give --store, or set %s, to %s", storeEnvVar, stores.Forms)
+		return "", fmt.Errorf("no store specified; set %s or --store to %s", storeEnvVar, stores.Forms)
 	}
 }
 
@@ -52,7 +52,7 @@ func setRunWithDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Co
 		if auditLog != nil && *auditLog != "" {
 			file, err := os.OpenFile(*auditLog, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 			if err != nil {
-				return fmt.Errorf("the audit log cannot be opened, so nothing was changed: %w", err)
+				return fmt.Errorf("nothing was changed because the audit log cannot be opened: %w", err)
 			}
 			defer func() { _ = file.Close() }() // writes are not buffered, so Close loses nothing
 			log = io.MultiWriter(log, file)

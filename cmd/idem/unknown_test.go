@@ -102,13 +102,13 @@ func TestListSaysWhenJSONIsCutOff(t *testing.T) {
 		attempt(t, op, key, context.DeadlineExceeded)
 	}
 
-	for limit, want := range map[string]string{"2": "2 of 3 records are shown. --limit shows more.\n", "3": ""} {
+	for limit, want := range map[string]string{"2": "Showing 2 of 3 records. Raise --limit to see more.\n", "3": ""} {
 		r := command(t, "list", "--json", "--limit", limit, "--store", address)
 		if records := parse[listJSON](t, r).Records; r.stderr != want || records[0].StepKey != "" {
 			t.Errorf("--limit %s: got %+v, want %q on standard error, and no step key", limit, r, want)
 		}
 	}
-	if r := command(t, "list", "--step", "pay", "--store", address); r.status == 0 || !strings.Contains(r.stderr, "add --purpose") {
+	if r := command(t, "list", "--step", "pay", "--store", address); r.status == 0 || !strings.Contains(r.stderr, "requires --purpose") {
 		t.Errorf("got %+v, want a request for --purpose", r)
 	}
 }

@@ -2,7 +2,7 @@
 "use strict";
 
 for (const time of document.querySelectorAll("time")) {
-  time.title += "\n" + new Date(time.dateTime).toLocaleString() + " here";
+  time.title += "\n" + new Date(time.dateTime).toLocaleString() + " local time";
 }
 
 // j and k go to the next and the previous record, and / to the search.

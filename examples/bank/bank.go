@@ -14,7 +14,7 @@ import (
 
 var (
 	errFunds    = errors.New("the balance is too low")
-	errDeclined = errors.New("the provider has declined the payout")
+	errDeclined = errors.New("the provider declined the payout")
 )
 
 // outside holds the bank's external services, whose effects a transaction can't roll back.

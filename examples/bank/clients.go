@@ -55,6 +55,6 @@ func (p provider) pay(ctx context.Context, key string, o order) error {
 	case http.StatusPaymentRequired:
 		return errDeclined
 	default:
-		return fmt.Errorf("the provider has answered %s", res.Status)
+		return fmt.Errorf("the provider returned %s", res.Status)
 	}
 }

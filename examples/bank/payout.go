@@ -17,7 +17,7 @@ type payout struct {
 
 func payoutKey(p payout) (string, error) {
 	if p.Key == "" {
-		return "", errors.New("send the header Idempotency-Key")
+		return "", errors.New("missing Idempotency-Key header")
 	}
 	return idem.JoinKey(p.From, p.Key), nil
 }

@@ -71,14 +71,14 @@ func answerErrors(c *gin.Context) {
 	case errors.Is(last, errFunds), errors.Is(last, errDeclined):
 		c.JSON(http.StatusPaymentRequired, last.JSON())
 	case errors.Is(last, pgx.ErrNoRows):
-		refuse(c, http.StatusNotFound, "there is no such account")
+		refuse(c, http.StatusNotFound, "account not found")
 	case errors.Is(last, idem.ErrInvalidKey):
-		refuse(c, http.StatusBadRequest, "send a unique key in the header Idempotency-Key")
+		refuse(c, http.StatusBadRequest, "send a unique key in the Idempotency-Key header")
 	case errors.Is(last, idem.ErrMismatch):
 		refuse(c, http.StatusUnprocessableEntity, "this key belongs to another order")
 	default:
-		slog.ErrorContext(c, "the request failed", "error", last)
+		slog.ErrorContext(c, "request failed", "error", last)
 		c.Header("Retry-After", "1")
-		refuse(c, http.StatusServiceUnavailable, "repeat the request with the same key")
+		refuse(c, http.StatusServiceUnavailable, "the request may have taken effect; retry with the same key")
 	}
 }

@@ -56,6 +56,6 @@ func newHandler(ctx context.Context) (any, error) {
 	case "schedule":
 		return s.scheduleHandler()
 	default:
-		return nil, fmt.Errorf("TRIGGER is %q: use direct, http, sqs, or schedule", trigger)
+		return nil, fmt.Errorf("invalid TRIGGER %q; must be direct, http, sqs, or schedule", trigger)
 	}
 }

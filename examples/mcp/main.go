@@ -27,7 +27,7 @@ var guarantees = map[string]idem.Guarantee{
 
 func main() {
 	database := flag.String("serve", "", "run as the payment server, with this `file` as its database")
-	guarantee := flag.String("guarantee", "", "the guarantee of the server")
+	guarantee := flag.String("guarantee", "", "the server's guarantee")
 	crash := flag.Bool("crash", false, "kill the server after its first payment")
 	flag.Parse()
 	run := agent
@@ -78,7 +78,7 @@ func call(ctx context.Context, tools []string, flags ...string) error {
 		}
 		res, err := session.CallTool(ctx, &mcp.CallToolParams{Name: tool, Arguments: arguments})
 		if err != nil {
-			fmt.Printf("  %s: no answer, because the server has died\n", tool)
+			fmt.Printf("  %s: no response, because the server crashed\n", tool)
 			continue
 		}
 		var text strings.Builder

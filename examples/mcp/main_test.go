@@ -32,16 +32,16 @@ func TestGuaranteeDecidesWhatARetryDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	const want = `at-least-once
-  pay: no answer, because the server has died
+  pay: no response, because the server crashed
   pay: invoice A-7 is paid
   payment_status: charges: 2
 at-most-once
-  pay: no answer, because the server has died
+  pay: no response, because the server crashed
   pay: This request may have taken effect: it was interrupted, and its outcome is unknown. Call payment_status before you try again. ` +
 		`Only if it has had no effect, send it as a new request, with a new key.
   payment_status: charges: 1
 exactly-once
-  pay: no answer, because the server has died
+  pay: no response, because the server crashed
   pay: invoice A-7 is paid
   payment_status: charges: 1
 `

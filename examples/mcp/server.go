@@ -58,7 +58,7 @@ func serve(ctx context.Context, database string, g idem.Guarantee, crash bool) e
 	if err := idemmcp.AddTool(server, pay, payments, b.pay, idemmcp.WithStatusTool("payment_status")); err != nil {
 		return err
 	}
-	mcp.AddTool(server, &mcp.Tool{Name: "payment_status", Description: "Says how often the customer was charged for an invoice."}, b.status)
+	mcp.AddTool(server, &mcp.Tool{Name: "payment_status", Description: "Reports how many times the customer was charged for an invoice."}, b.status)
 	return server.Run(ctx, &mcp.StdioTransport{})
 }
 
@@ -82,7 +82,7 @@ func (b *bank) pay(ctx context.Context, _ *mcp.CallToolRequest, in invoice) (*mc
 
 func (b *bank) status(ctx context.Context, _ *mcp.CallToolRequest, in invoice) (*mcp.CallToolResult, any, error) {
 	if strings.TrimSpace(in.Invoice) == "" { // the answer "0" would make the agent pay again
-		return nil, nil, errors.New("the invoice is blank: give its number")
+		return nil, nil, errors.New("the invoice number must not be blank")
 	}
 	var n int
 	err := b.db.GetContext(ctx, &n, "SELECT COUNT(*) FROM charges WHERE invoice = ?", in.Invoice)

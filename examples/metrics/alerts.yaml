@@ -39,7 +39,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: unknown outcomes that need to be settled: {{ $value }}"
+          summary: "{{ $labels.idem_operation }}: unknown outcomes to settle: {{ $value }}"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemoutcomeunsettled
 
       - alert: IdemRunsWithoutProtection
@@ -53,8 +53,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: functions run without protection against duplicates"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: failed open; functions are running without protection against duplicates"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemrunswithoutprotection
 
       - alert: IdemOutcomeNotRecorded
         expr: |
@@ -67,8 +67,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: a function has run, and the store does not know how it ended"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: outcome not recorded; the function may have run, and a retry may run it again"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemoutcomenotrecorded
 
       - alert: IdemOutcomeUnreadable
         expr: |
@@ -81,8 +81,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: this version of the program cannot read stored outcomes"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: stored outcome cannot be read by this version of the service, so callers receive errors"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemoutcomeunreadable
 
       - alert: IdemTransactionMisused
         expr: |
@@ -95,8 +95,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: an effect and its outcome may not be in one transaction"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: misused transaction; an effect and its outcome may not commit together, so a retry may repeat the effect"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemtransactionmisused
 
       - alert: IdemStoreFailing
         expr: |
@@ -106,8 +106,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: {{ $value | humanizePercentage }} of the calls fail because of the store"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: store errors are failing {{ $value | humanizePercentage }} of calls"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemstorefailing
 
       - alert: IdemUpstreamUnreachable
         expr: |
@@ -122,8 +122,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.idem_operation }}: the gateway cannot reach the service behind it"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: upstream unreachable; the gateway cannot connect to the service"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemupstreamunreachable
 
       - alert: IdemLeaseLost
         expr: |
@@ -136,8 +136,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: a function was cancelled because its lease ended"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: lease lost; a function was canceled and may have run twice"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemleaselost
 
       - alert: IdemNotResumed
         expr: |
@@ -150,8 +150,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: an unfinished function cannot be resumed"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: not resumed; an unfinished call cannot continue"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemnotresumed
 
       - alert: IdemDeadLetter
         expr: |
@@ -164,8 +164,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: a message or a job has failed permanently"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: dead letter; a message or job failed permanently"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemdeadletter
 
       - alert: IdemUnknownOutcomeAcknowledged
         expr: |
@@ -178,8 +178,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: a message counts as done although its handler may not have finished"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: unknown outcome acknowledged; a message counts as done, but its handler may not have finished"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemunknownoutcomeacknowledged
 
       - alert: IdemHazard
         expr: |
@@ -192,8 +192,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: the program uses a form that can repeat an effect, or give one caller the answer of another"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: hazard; the code uses a pattern that can repeat or lose an effect, or return one caller's result to another"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemhazard
 
       - alert: IdemRepeatedFailures
         expr: |
@@ -203,8 +203,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: messages or jobs keep failing"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: repeated failure; messages or jobs keep failing"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemrepeatedfailures
 
       - alert: IdemCallStuck
         expr: |
@@ -224,8 +224,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: a resumable call is unfinished and keeps failing"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: repeated failure; a resumable call is unfinished and keeps failing"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemcallstuck
 
       - alert: IdemCallsWaiting
         expr: |
@@ -233,8 +233,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: a call of {{ $labels.idem_function }} has waited for {{ $value | humanizeDuration }}"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_operation }}: the oldest {{ $labels.idem_function }} job has been waiting for {{ $value | humanizeDuration }}"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemcallswaiting
 
       - alert: IdemUnknownCountStale
         expr: |
@@ -253,5 +253,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_store }}: one of 100 requests takes longer than {{ $value | humanizeDuration }}"
-          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md
+          summary: "{{ $labels.idem_store }}: 1% of store requests take longer than {{ $value | humanizeDuration }}"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemstoreslow

@@ -179,5 +179,8 @@ func TestEachAlertIsInTheGuide(t *testing.T) {
 		if !strings.Contains(sections[a.Labels["severity"]], "### "+a.Alert+"\n") {
 			t.Errorf("docs/reference/alerts.md does not describe the alert %s with the severity %s", a.Alert, a.Labels["severity"])
 		}
+		if got, want := a.Annotations["runbook_url"], "/docs/reference/alerts.md#"+strings.ToLower(a.Alert); !strings.HasSuffix(got, want) {
+			t.Errorf("%s links to %s, want its own heading, %s", a.Alert, got, want)
+		}
 	}
 }

@@ -42,7 +42,7 @@ func main() {
 	go takePayments(payments)
 
 	http.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	log.Printf("the metrics are at http://%s/metrics", address)
+	log.Printf("serving metrics at http://%s/metrics", address)
 	server := http.Server{Addr: address, ReadHeaderTimeout: time.Second}
 	log.Fatal(server.ListenAndServe())
 }

@@ -149,5 +149,5 @@ func (p *program) exported(t *testing.T) model.Vector {
 // unreachedError has the error type that the gateway reports when it can't connect to its service.
 type unreachedError struct{}
 
-func (unreachedError) Error() string     { return "the upstream cannot be reached" }
+func (unreachedError) Error() string     { return "upstream unreachable" }
 func (unreachedError) ErrorType() string { return "upstream_unreached" }

@@ -42,16 +42,16 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	file := flag.String("orders", "", "a `file` with one order in JSON on each line (default: 200 orders that come with the program)")
+	file := flag.String("orders", "", "a `file` with one JSON order per line (default: 200 built-in orders)")
 	dir := flag.String("dir", "quickstart-data", "the `folder` for the database and the list of charges")
-	name := flag.String("guarantee", "at-least-once", "at-least-once, at-most-once or exactly-once")
-	crash := flag.Int("crash-after", 0, "kill the process in the `n`-th charge, after the money is taken and before the outcome is recorded")
+	name := flag.String("guarantee", "at-least-once", "at-least-once, at-most-once, or exactly-once")
+	crash := flag.Int("crash-after", 0, "kill the process during the `n`th charge, after the money is taken and before the outcome is recorded")
 	reset := flag.Bool("reset", false, "delete the database and the list of charges first")
 	verbose := flag.Bool("v", false, "print a line for each order")
 	flag.Parse()
 	guarantee, ok := guarantees[*name]
 	if !ok {
-		return fmt.Errorf("-guarantee %s: use at-least-once, at-most-once or exactly-once", *name)
+		return fmt.Errorf("invalid -guarantee %q; must be at-least-once, at-most-once, or exactly-once", *name)
 	}
 	orders, err := readOrders(*file)
 	if err != nil {
@@ -131,7 +131,7 @@ func takeAll(ctx context.Context, op *idem.Operation, c *charges, orders []order
 const whatNext = `
 Try next:
   the same command again     nothing is charged; every outcome is replayed
-  -reset -crash-after 100    die in the middle of a charge; then run without these two flags
+  -reset -crash-after 100    crash during a charge, then run again without these two flags
   -guarantee exactly-once    repeat the crash under this guarantee, or under at-most-once
   -v                         print a line for each order
 `

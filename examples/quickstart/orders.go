@@ -45,7 +45,7 @@ func readOrders(file string) (orders []order, err error) {
 		}
 		var o order
 		if err := json.Unmarshal([]byte(line), &o); err != nil {
-			return nil, fmt.Errorf(`line %d is not an order: %w: write {"id":"a-1","item":"pen","cents":500}, in UTF-8`, n, err)
+			return nil, fmt.Errorf(`invalid order on line %d: %w; use UTF-8 JSON such as {"id":"a-1","item":"pen","cents":500}`, n, err)
 		}
 		orders = append(orders, o)
 	}

@@ -80,7 +80,7 @@ func killedServer(ctx context.Context, file string) error {
 	if err := first.Run(); err == nil {
 		return errors.New("the first server was not killed")
 	}
-	fmt.Println("          server 1 is dead; nobody asks for order-7 again")
+	fmt.Println("          server 1 crashed, and no one retries order-7")
 	return nil
 }
 
@@ -160,6 +160,6 @@ func (s *server) finish(ctx context.Context) error {
 		return err
 	}
 	answer, err := s.payOnce(ctx, Order{ID: "order-7", Cents: 500})
-	fmt.Printf("          the client returns, and gets %q\n", answer)
+	fmt.Printf("          the client returns and receives %q\n", answer)
 	return err
 }

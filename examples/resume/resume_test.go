@@ -9,11 +9,11 @@ import (
 )
 
 const wantOutput = `server 1: charges 500 cents for order-7
-          server 1 is dead; nobody asks for order-7 again
+          server 1 crashed, and no one retries order-7
 server 2: looks for unfinished payments
 server 2: creates order-7, which was paid with ch_1
 server 2: mails the receipt
-          the client returns, and gets "paid with ch_1"
+          the client returns and receives "paid with ch_1"
 `
 
 func TestSecondServerFinishesThePaymentOfTheFirst(t *testing.T) {

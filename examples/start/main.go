@@ -68,6 +68,6 @@ func run() error {
 
 // logEvent stands in for your broker's client.
 func logEvent(_ context.Context, eventID string, p payment) error {
-	log.Printf("event %s: payment %s was booked", eventID, p.ID)
+	log.Printf("event %s: payment %s was recorded", eventID, p.ID)
 	return nil
 }

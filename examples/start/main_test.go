@@ -79,7 +79,7 @@ func TestEventIsSentThoughTheServiceIsKilledAfterTheCommit(t *testing.T) {
 
 	var p payment
 	testenv.Must(t, json.Unmarshal([]byte(booked.body), &p))
-	start(t, program, url, address).await(t, "payment "+p.ID+" was booked")
+	start(t, program, url, address).await(t, "payment "+p.ID+" was recorded")
 	wantPayments(t, db, 1)
 }
 
@@ -102,8 +102,8 @@ func TestCustomersHaveTheirOwnKeysAndASignalLosesNoEvent(t *testing.T) {
 	wantPayments(t, db, 2)
 
 	testenv.Must(t, running.cmd.Process.Signal(syscall.SIGTERM))
-	running.await(t, "was booked")
-	running.await(t, "was booked")
+	running.await(t, "was recorded")
+	running.await(t, "was recorded")
 	if err := running.wait(t); err != nil {
 		t.Errorf("the service has ended with %v, want the status 0", err)
 	}

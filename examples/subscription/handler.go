@@ -23,7 +23,7 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 		Card:     body.Card,
 	}
 	if err != nil || !isID(o.Customer) || !isID(o.Key) || o.Email == "" || o.Card == "" {
-		http.Error(w, "send X-Customer, Idempotency-Key, email and card", http.StatusBadRequest)
+		http.Error(w, "send X-Customer, Idempotency-Key, email, and card", http.StatusBadRequest)
 		return
 	}
 
@@ -34,16 +34,16 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusCreated)
 		if err := json.NewEncoder(w).Encode(map[string]string{"id": id}); err != nil {
-			slog.Warn("a response was lost", "error", err)
+			slog.Warn("failed to send the response", "error", err)
 		}
 	case errors.Is(err, errDeclined):
 		http.Error(w, "the card was declined", http.StatusPaymentRequired)
 	case errors.Is(err, errRejected):
 		http.Error(w, "the card is not valid", http.StatusBadRequest)
 	case errors.Is(err, idem.ErrMismatch):
-		http.Error(w, "another order has this key, and may be paid", http.StatusUnprocessableEntity)
+		http.Error(w, "this key belongs to another order, which may have been paid", http.StatusUnprocessableEntity)
 	case errors.As(err, &stored): // a failure that an operator recorded
-		http.Error(w, "the order was cancelled", http.StatusGone)
+		http.Error(w, "the order was canceled", http.StatusGone)
 	default:
 		slog.Warn("a subscription is pending", "error", err)
 		w.Header().Set("Retry-After", "1")

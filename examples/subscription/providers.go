@@ -20,7 +20,7 @@ func chargeError(status int, field string) error {
 	case status == http.StatusBadRequest && field == "card":
 		return errRejected
 	default:
-		return fmt.Errorf("the provider has answered %d", status)
+		return fmt.Errorf("the provider returned status %d", status)
 	}
 }
 
@@ -38,6 +38,6 @@ func mail(_ context.Context, to, text string) error {
 	if !strings.Contains(to, "@") {
 		return idem.Permanent(errors.New("the address was refused")) // ends the job
 	}
-	log.Printf("mail to %q: %s", to, text)
+	log.Printf("email to %q: %s", to, text)
 	return nil
 }

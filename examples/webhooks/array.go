@@ -34,7 +34,7 @@ func receiveArray(deliveries *idem.Operation) http.Handler {
 			err = errors.Join(failures...)
 		}
 		if err != nil {
-			slog.Warn("the sender must repeat an array of events", "error", err)
+			slog.Warn("event batch failed; the sender must retry it", "error", err)
 			w.WriteHeader(http.StatusInternalServerError)
 			return
 		}

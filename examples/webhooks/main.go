@@ -119,7 +119,7 @@ func run() error {
 
 	secret := os.Getenv("WEBHOOK_SECRET")
 	if secret == "" {
-		return errors.New("set WEBHOOK_SECRET to the secret with which the sender signs")
+		return errors.New("set WEBHOOK_SECRET to the sender's signing secret")
 	}
 	db := must(sql.Open("pgx", os.Getenv("DATABASE_URL")))
 	defer db.Close()

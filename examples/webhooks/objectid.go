@@ -55,7 +55,7 @@ func receiveID(
 	return http.TimeoutHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 		if err := update(r.Context(), r.PostFormValue("id")); err != nil {
-			slog.Warn("the sender must repeat a webhook", "error", err)
+			slog.Warn("webhook failed; the sender must retry it", "error", err)
 			w.WriteHeader(http.StatusInternalServerError)
 			return
 		}

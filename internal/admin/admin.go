@@ -58,7 +58,7 @@ type Record struct {
 var ErrUnsupported = errors.ErrUnsupported
 
 // ErrNotFound is returned if there is no record of the key.
-var ErrNotFound = errors.New("there is no record of this key: check the key, the operation and the scopes; the record may also have expired")
+var ErrNotFound = errors.New("no record found, but the function may have run; check the key, operation, and scopes, or whether the record expired")
 
 // Show returns the record of a key, with its outcome. It returns [ErrNotFound] if there is none.
 func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
@@ -82,11 +82,11 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	}
 	r.State = res.Record.State
 	if r.Steps, err = s.finishedSteps(ctx, &res.Record); err != nil {
-		r.Note = "The store did not list the finished steps. Check the permissions of its user."
+		r.Note = "Cannot list the finished steps. Check the store user's permissions."
 	}
 	if isJobKey(key) {
 		if r.Call, err = s.describeJob(ctx, &res); err != nil {
-			r.Note = "The store did not return the last error or the kept input of this call."
+			r.Note = "Cannot read this job's last error or stored input."
 		}
 	}
 	return r, nil
@@ -117,7 +117,7 @@ func newRecord(r *driver.Record) Record {
 func driverAs[T any](s *Store, what string) (T, error) {
 	t, ok := driver.As[T](s.driver)
 	if !ok {
-		return t, fmt.Errorf("the driver %s cannot %s records: %w", s.driver.Capabilities().Name, what, ErrUnsupported)
+		return t, fmt.Errorf("the %s driver cannot %s records: %w", s.driver.Capabilities().Name, what, ErrUnsupported)
 	}
 	return t, nil
 }

@@ -16,9 +16,9 @@ import (
 
 // The reasons why a record is not changed.
 var (
-	ErrChanged    = errors.New("the record has changed since it was shown: look at it again")
-	ErrRunning    = errors.New("a call runs this key now: wait until it has ended")
-	ErrNotUnknown = errors.New("only a record without an outcome can be resolved")
+	ErrChanged    = errors.New("the record changed since you last saw it; check it again")
+	ErrRunning    = errors.New("a call is running with this key; wait for it to finish")
+	ErrNotUnknown = errors.New("cannot resolve the record")
 )
 
 // Reason says who changes a record, and why. Both are required.
@@ -26,7 +26,7 @@ type Reason struct{ Who, Why string }
 
 func (r Reason) check() error {
 	if identity.Blank(r.Who) || identity.Blank(r.Why) {
-		return errors.New("say who changes the record, and why")
+		return errors.New("your name and reason must not be blank")
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (f Finding) Ends() bool { return f.action == driver.ResolveCompleted }
 func FoundSuccess(result []byte) (Finding, error) {
 	var value json.RawMessage
 	if err := json.Unmarshal(syntax.Text(result), &value); err != nil {
-		return Finding{}, fmt.Errorf("the result is not JSON: %w", err)
+		return Finding{}, fmt.Errorf("the result is not valid JSON: %w", err)
 	}
 	return Finding{description: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value), result: value}, nil
 }
@@ -76,7 +76,7 @@ func FoundNotRun() Finding { return Finding{description: "not run", action: driv
 // [ErrNotUnknown] or [ErrWrongKind].
 func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason) error {
 	if !shown.Status.Open() {
-		return fmt.Errorf("%w: this one is %s", ErrNotUnknown, shown.Status)
+		return fmt.Errorf("%w because its status is %s", ErrNotUnknown, shown.Status)
 	}
 	return s.resolveWithFinding(ctx, "resolve as ", shown, f, why)
 }
@@ -94,7 +94,7 @@ func (s *Store) Corrects() bool { return s.driver.Capabilities().Features.Has(dr
 
 func (s *Store) resolveWithFinding(ctx context.Context, verb string, shown Record, f Finding, why Reason) error {
 	if shown.Status != Unknown && !s.Corrects() {
-		return fmt.Errorf("the driver %s can resolve only records whose status is unknown: %w", s.driver.Capabilities().Name, ErrUnsupported)
+		return fmt.Errorf("the %s driver can resolve only unknown outcomes: %w", s.driver.Capabilities().Name, ErrUnsupported)
 	}
 	if err := s.Check(ctx, shown.Stored, f); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (s *Store) applyResolution(ctx context.Context, action string, shown Record
 			return err
 		}
 		if err := engine.DeleteLastFailure(ctx, s.driver, p.Key); err != nil {
-			return fmt.Errorf("the record is changed, but the last error or the kept input of the call may still be in the store: %w", err)
+			return fmt.Errorf("the record was changed, but the job's last error or input may still be stored: %w", err)
 		}
 		return nil
 	})
@@ -145,7 +145,7 @@ func (s *Store) changeAndAudit(ctx context.Context, action string, shown Record,
 	// unchanged, so compare the status too.
 	now, err := s.Show(ctx, shown.Stored)
 	if err == nil && (now.Fence != shown.Fence || now.Status != shown.Status) {
-		err = fmt.Errorf("%w: it was %s (fence %d), and is %s (fence %d) now", ErrChanged, shown.Status, shown.Fence, now.Status, now.Fence)
+		err = fmt.Errorf("expected status %s (fence %d), found %s (fence %d): %w", shown.Status, shown.Fence, now.Status, now.Fence, ErrChanged)
 	}
 	if err == nil {
 		err = f(r, &now)

@@ -136,7 +136,7 @@ func TestEachChangeIsInTheAuditLog(t *testing.T) {
 			t.Errorf("%s\n\thas no %s", made, part)
 		}
 	}
-	if !strings.Contains(refused, "level=WARN") || !strings.Contains(refused, "action=forget") || !strings.Contains(refused, "has changed") {
+	if !strings.Contains(refused, "level=WARN") || !strings.Contains(refused, "action=forget") || !strings.Contains(refused, "the record changed") {
 		t.Error(refused)
 	}
 }

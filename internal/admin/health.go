@@ -104,12 +104,12 @@ func (h *Health) probeStore(ctx context.Context, d driver.Driver) {
 	began := time.Now()
 	claim, err := d.Claim(ctx, p)
 	if err != nil {
-		h.Problem = fmt.Sprintf("a key cannot be claimed: %v", err)
+		h.Problem = fmt.Sprintf("cannot claim a test key: %v", err)
 		return
 	}
 	h.ClockAhead = claim.ClaimedAt.Sub(began.Add(time.Since(began) / 2))
 	if _, err = d.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token}); err != nil {
-		h.Problem = fmt.Sprintf("a key cannot be released: %v", err)
+		h.Problem = fmt.Sprintf("cannot release a test key: %v", err)
 		return
 	}
 	if r, ok := driver.As[driver.Resolver](d); ok { // forget the test key, so that lists of records do not show it

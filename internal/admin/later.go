@@ -29,8 +29,8 @@ const overdueAfter = time.Minute
 func (c *Call) Overdue() bool { return !c.NextTry.IsZero() && time.Since(c.NextTry) > overdueAfter }
 
 // WhyOverdue lists the reasons for which a call is [Call.Overdue].
-const WhyOverdue = "No process has taken this job. Check that Resume runs, that a job handler still has this name (see WithFormerName), " +
-	"and the log for \"not resumed\" and \"resumed calls hang\". A long backlog also delays it."
+const WhyOverdue = "No process has picked up this job. Check that Resume is running and that a handler still has this name (see WithFormerName), " +
+	"then search the log for \"not resumed\" and \"resumed calls hang\". A long backlog can also delay it."
 
 // Function returns the name of the function of idem.Later that the key belongs to, or "" if it is no such key.
 func (n Name) Function() string {

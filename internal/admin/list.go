@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -23,7 +24,7 @@ const (
 )
 
 // ErrPosition is returned if ListParams.After is not a valid Page.Next cursor.
-var ErrPosition = errors.New("this is not the start of a page: use the value that the previous page shows for its next page")
+var ErrPosition = errors.New("invalid page cursor; use the \"next\" value from the previous page")
 
 // How many records the driver is asked for at a time.
 const (
@@ -69,7 +70,7 @@ func (s *Store) List(ctx context.Context, p ListParams) (Page, error) {
 	}
 	p.Limit, p.Scan = cmp.Or(p.Limit, DefaultLimit), cmp.Or(at.Scan, p.Scan, DefaultScan)
 	if p.Limit < 0 {
-		return Page{}, errors.New("the limit of a page must be above 0")
+		return Page{}, fmt.Errorf("invalid page limit %d; must be at least 1", p.Limit)
 	}
 	var page Page
 	part := driver.ListParams{After: at.Part, KeySpace: p.Operation, SkipCompleted: p.Status.impliesNotCompleted()}

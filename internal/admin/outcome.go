@@ -50,10 +50,10 @@ func decodeForDisplay(stored []byte, what string) *Outcome {
 		o.Name, _, err = outcome.CutValues(&o)
 	}
 	if err != nil {
-		return &Outcome{Problem: fmt.Sprintf("The %s cannot be read: %v.", what, err)}
+		return &Outcome{Problem: fmt.Sprintf("Cannot read the %s: %v.", what, err)}
 	}
 	if o.Transforms != nil {
-		return &Outcome{Problem: fmt.Sprintf("The program has encrypted or compressed the %s (%s), so only the program can read it.",
+		return &Outcome{Problem: fmt.Sprintf("The %s is encrypted or compressed (%s), so only your program can read it.",
 			what, strings.Join(o.Transforms, ", "))}
 	}
 	shown := &Outcome{Type: o.Name, Codec: o.Codec}
@@ -61,10 +61,10 @@ func decodeForDisplay(stored []byte, what string) *Outcome {
 	case envelope.Failure:
 		shown.Failure = o.Text
 		if o.Text == "" {
-			shown.Problem = "The text of the failure was not stored."
+			shown.Problem = "The failure's message was not stored."
 		}
 	case envelope.Omitted:
-		shown.Problem = "The function succeeded, but its result was not stored, because it was too large or could not be encoded."
+		shown.Problem = "The function succeeded, but its result was not stored because it was too large or could not be encoded."
 	default:
 		shown.decode(o.Payload)
 	}
@@ -84,10 +84,10 @@ func (o *Outcome) decode(payload []byte) {
 	case "raw":
 		o.decodeRaw(payload)
 	default:
-		o.Problem = fmt.Sprintf("The result was encoded with the codec %q, which only the program can read.", o.Codec)
+		o.Problem = fmt.Sprintf("The result uses the %q codec, so only your program can read it.", o.Codec)
 	}
 	if err != nil {
-		o.Result, o.Texts, o.Problem = nil, nil, fmt.Sprintf("The result cannot be decoded: %v.", err)
+		o.Result, o.Texts, o.Problem = nil, nil, fmt.Sprintf("Cannot decode the result: %v.", err)
 	}
 }
 

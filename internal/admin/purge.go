@@ -42,7 +42,7 @@ func (s *Store) EraseTombstones(ctx context.Context, progress func(records int))
 	}
 	resolver, ok := driver.As[driver.Resolver](s.driver)
 	if !ok || !s.driver.Capabilities().Features.Has(driver.FeatureErase) {
-		return 0, fmt.Errorf("%w: it cannot erase outcomes", ErrUnsupported)
+		return 0, fmt.Errorf("the %s driver cannot erase outcomes: %w", s.driver.Capabilities().Name, ErrUnsupported)
 	}
 
 	for page := (driver.ListParams{State: driver.StateExpired, Limit: purgeBatchSize, MaxOutcome: 1}); ; {

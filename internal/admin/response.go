@@ -24,7 +24,7 @@ const (
 )
 
 // ErrWrongKind is returned if the callers of a key could not use what an operator has entered.
-var ErrWrongKind = errors.New("callers could not read this outcome")
+var ErrWrongKind = errors.New("callers would be unable to read this outcome")
 
 // response has the fields of idemhttp.Response.
 //
@@ -49,7 +49,7 @@ func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
 		case ok:
 			res.Header.Add(strings.TrimSpace(name), strings.TrimSpace(value))
 		case strings.TrimSpace(line) != "":
-			return Finding{}, fmt.Errorf("the header %q has no colon: write \"Name: value\"", line)
+			return Finding{}, fmt.Errorf("invalid header %q; must have the form \"Name: value\"", line)
 		}
 	}
 	if res.Header.Get("Content-Type") == "" && jsonStartPattern.Match(body) {
@@ -61,7 +61,7 @@ func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
 	}
 	if jsonContentTypePattern.MatchString(res.Header.Get("Content-Type")) && res.Header.Get("Content-Encoding") == "" && len(body) > 0 {
 		if err := json.Unmarshal(body, new(json.RawMessage)); err != nil {
-			return Finding{}, fmt.Errorf("the body is not JSON: correct it, or set another Content-Type: %w", err)
+			return Finding{}, fmt.Errorf("the body is not valid JSON: %w; correct it, or set a different Content-Type", err)
 		}
 	}
 
@@ -83,19 +83,19 @@ func (r *response) check() error {
 	const noContent, notModified = 204, 304
 	switch {
 	case r.Status < minStatus || r.Status > maxStatus:
-		return fmt.Errorf("%d is not the status of a response: use one from %d to %d", r.Status, minStatus, maxStatus)
+		return fmt.Errorf("invalid HTTP status %d; must be between %d and %d", r.Status, minStatus, maxStatus)
 	case len(r.Body) > 0 && (r.Status == noContent || r.Status == notModified):
-		return fmt.Errorf("a response with the status %d has no body: leave it out", r.Status)
+		return fmt.Errorf("a %d response must not have a body", r.Status)
 	}
 
 	for name, values := range r.Header {
 		switch {
 		case !headerNamePattern.MatchString(name):
-			return fmt.Errorf("%q is not the name of a header: use letters, digits and hyphens", name)
+			return fmt.Errorf("invalid header name %q; use letters, digits, and hyphens", name)
 		case unreplayableHeaderPattern.MatchString(name):
-			return fmt.Errorf("the header %s cannot be replayed: leave it out", name)
+			return fmt.Errorf("the %s header cannot be replayed; remove it", name)
 		case controlCharPattern.MatchString(strings.Join(values, "")):
-			return fmt.Errorf("the header %s contains a control character: remove it", name)
+			return fmt.Errorf("the %s header must not contain control characters", name)
 		}
 	}
 	return nil
@@ -114,18 +114,18 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 
 	switch {
 	case f.isResponse && !isRequest && (len(types) > 0 || !hasScopes(key)):
-		return fmt.Errorf("%w: the key is not that of an HTTP request: enter the result of the function", ErrWrongKind)
+		return fmt.Errorf("%w because the key doesn't belong to an HTTP request; enter the function's result", ErrWrongKind)
 	case !isRequest:
 		return nil
 	}
 
 	var res response
-	const advice = "the key is that of an HTTP request, so enter the status, the headers and the body"
+	const advice = "enter the response's status, headers, and body"
 	if outcome.DecodeFromOperator(f.result, &res) != nil { // the error would name types of this package
-		return fmt.Errorf("%w: %s", ErrWrongKind, advice)
+		return fmt.Errorf("%w because the key belongs to an HTTP request; %s", ErrWrongKind, advice)
 	}
 	if err := res.check(); err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrWrongKind, advice, err)
+		return fmt.Errorf("%w because the key belongs to an HTTP request (%w); %s", ErrWrongKind, err, advice)
 	}
 	return nil
 }

@@ -13,8 +13,7 @@ import (
 )
 
 // ErrNotUnsent is returned by [Store.Retry] for a record that is not [Record.Unsent].
-var ErrNotUnsent = errors.New("only a job of idem.Later can be run again, if it is waiting, or is a dead letter whose input was kept " +
-	"(see idem.WithDeadLetterInput)")
+var ErrNotUnsent = errors.New("only waiting jobs and dead letters with stored input can be retried")
 
 // Retry makes a waiting call of idem.Later due now, or lets a dead letter wait again. Operation.Resume then runs it. The
 // parameter shown has the same meaning as in [Store.Resolve]. If the record does not allow the change, Retry returns
@@ -54,7 +53,7 @@ func retryNowParams(key driver.Key, fence int64, state driver.State) driver.Reso
 }
 
 func (s *Store) retryUnsupportedError() error {
-	return fmt.Errorf("the driver %s cannot make calls due: %w", s.driver.Capabilities().Name, ErrUnsupported)
+	return fmt.Errorf("the %s driver cannot retry jobs: %w", s.driver.Capabilities().Name, ErrUnsupported)
 }
 
 // maxConcurrentRetries is how many records RetryAll changes at the same time.

@@ -163,13 +163,13 @@ func TestResponseThatNoClientCouldUseIsRefused(t *testing.T) {
 		status       int
 		header, body string
 	}{
-		"not the status":     {status: 2011},
-		"has no body":        {status: 204, body: "x"},
-		"has no colon":       {status: 201, header: "Location /7"},
-		"not the name":       {status: 201, header: "My Header: 1"},
-		"cannot be replayed": {status: 201, header: "content-length: 1"},
-		"control character":  {status: 201, header: "A: 1\r\nB: 2"},
-		"not JSON":           {status: 201, body: `{"id":`},
+		"invalid HTTP status":  {status: 2011},
+		"must not have a body": {status: 204, body: "x"},
+		"must have the form":   {status: 201, header: "Location /7"},
+		"invalid header name":  {status: 201, header: "My Header: 1"},
+		"cannot be replayed":   {status: 201, header: "content-length: 1"},
+		"control character":    {status: 201, header: "A: 1\r\nB: 2"},
+		"not valid JSON":       {status: 201, body: `{"id":`},
 	} {
 		if _, err := admin.FoundResponse(r.status, []string{r.header}, []byte(r.body)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want an error with %q", r, err, want)

@@ -9,11 +9,11 @@ func (r Record) isPartlyDone() bool {
 func (r Record) EndWarning() string {
 	switch {
 	case r.Unsent():
-		return "This deletes the only copy of a job of idem.Later: the job never runs, and an unsent event is lost."
+		return "This deletes the job's only copy, so the job never runs and an unsent event is lost."
 	case r.OnlyCopy():
-		return "This deletes the only copy of a job of idem.Later. What it has not done yet, such as sending its event, is never done."
+		return "This deletes the job's only copy, so any remaining work, such as sending its event, is never done."
 	case r.isPartlyDone():
-		return "The function has not finished. Its remaining steps never run, and nothing undoes the finished ones, such as a reservation."
+		return "The function is unfinished. Its remaining steps will never run, and nothing undoes the finished ones, such as a reservation."
 	}
 	return ""
 }
@@ -24,6 +24,6 @@ func (r Record) ForgetWarning() string {
 	if !r.isPartlyDone() {
 		return ""
 	}
-	return "The function has not finished, and Resume will not finish it. Nothing undoes its finished steps, such as a reservation, " +
+	return "The function is unfinished, and Resume won't finish it. Nothing undoes its finished steps, such as a reservation, " +
 		"and the next call repeats them."
 }

@@ -16,7 +16,7 @@ func New[In any](path string) (func(In) (string, error), error) {
 	for i, name := range names {
 		next, err := fieldOrEntryType(t, name)
 		if err != nil {
-			return nil, fmt.Errorf("%v has no %q: %w", reflect.TypeFor[In](), strings.Join(names[:i+1], "."), err)
+			return nil, fmt.Errorf("cannot find %q in %v: %w", strings.Join(names[:i+1], "."), reflect.TypeFor[In](), err)
 		}
 		t = next
 	}
@@ -28,12 +28,12 @@ func New[In any](path string) (func(In) (string, error), error) {
 		for _, name := range names {
 			var err error
 			if v, err = fieldOrEntry(v, name); err != nil {
-				return "", fmt.Errorf("the key's path %s: %w", path, err)
+				return "", fmt.Errorf("key path %q: %w", path, err)
 			}
 		}
 		key, err := formatKey(v)
 		if err != nil {
-			return "", fmt.Errorf("the key's path %s: %w", path, err)
+			return "", fmt.Errorf("key path %q: %w", path, err)
 		}
 		return key, nil
 	}, nil
@@ -49,18 +49,18 @@ func fieldOrEntryType(t reflect.Type, name string) (reflect.Type, error) {
 	case reflect.Struct:
 		f, ok := findField(t, name)
 		if !ok {
-			return nil, fmt.Errorf("%v has no such exported field", t)
+			return nil, fmt.Errorf("%v has no exported field %q", t, name)
 		}
 		return f.Type, nil
 	case reflect.Map:
 		if t.Key().Kind() != reflect.String {
-			return nil, fmt.Errorf("the keys of %v are not strings", t)
+			return nil, fmt.Errorf("%v must have string keys", t)
 		}
 		return t.Elem(), nil
 	case reflect.Interface:
 		return t, nil
 	default:
-		return nil, fmt.Errorf("%v has no members", t)
+		return nil, fmt.Errorf("%v is not a struct or map", t)
 	}
 }
 
@@ -98,9 +98,9 @@ func fieldOrEntry(v reflect.Value, name string) (reflect.Value, error) {
 				return entry, nil
 			}
 		}
-		return v, fmt.Errorf("there is no entry %q", name)
+		return v, fmt.Errorf("map has no entry %q", name)
 	default:
-		return v, fmt.Errorf("%v has no members", v.Type())
+		return v, fmt.Errorf("%v is not a struct or map", v.Type())
 	}
 }
 
@@ -126,7 +126,7 @@ func checkKeyType(t reflect.Type) error {
 		reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		return nil
 	}
-	return fmt.Errorf("a %v cannot be a key: use a string, an integer, a fmt.Stringer or an encoding.TextMarshaler", t)
+	return fmt.Errorf("invalid key type %v; must be a string, integer, fmt.Stringer, or encoding.TextMarshaler", t)
 }
 
 // formatKey formats the value at the end of the path as a key.
@@ -139,7 +139,7 @@ func formatKey(v reflect.Value) (string, error) {
 			break
 		}
 		if v.IsNil() {
-			return "", fmt.Errorf("there is a nil %v", v.Type())
+			return "", fmt.Errorf("unexpected nil %v", v.Type())
 		}
 		v = v.Elem()
 	}
@@ -181,7 +181,7 @@ func textFromMethod(v reflect.Value) (key string, ok bool, err error) {
 func dereference(v reflect.Value) (reflect.Value, error) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		if v.IsNil() {
-			return v, fmt.Errorf("there is a nil %v", v.Type())
+			return v, fmt.Errorf("unexpected nil %v", v.Type())
 		}
 		v = v.Elem()
 	}

@@ -51,7 +51,7 @@ var (
 func Duration(text string) (time.Duration, error) {
 	compact := spacedUnitPattern.ReplaceAllString(strings.TrimSpace(text), "$1")
 	if ambiguousMonthsPattern.MatchString(compact) {
-		return 0, fmt.Errorf("the duration %q may mean minutes or months: write m for minutes, or a number of days, such as 30d", text)
+		return 0, fmt.Errorf("ambiguous duration %q; use m for minutes, or write months as days, such as 30d", text)
 	}
 
 	inHours := daysOrWeeksPattern.ReplaceAllStringFunc(strings.ToLower(compact), func(term string) string {
@@ -66,7 +66,7 @@ func Duration(text string) (time.Duration, error) {
 	})
 	d, err := time.ParseDuration(inHours)
 	if err != nil {
-		return 0, fmt.Errorf("invalid duration %q: write a number with a unit, such as 30s, 5m, 24h or 7d", text)
+		return 0, fmt.Errorf("invalid duration %q; use a number with a unit, such as 30s, 5m, 24h, or 7d", text)
 	}
 	return d, nil
 }
@@ -84,13 +84,13 @@ func StoreAddress(setting string) (string, error) {
 	if address := strings.TrimSpace(os.Getenv(name)); address != "" {
 		return address, nil
 	}
-	return "", fmt.Errorf("the environment variable %s is not set: set it to the URL of the store", name)
+	return "", fmt.Errorf("environment variable %s is not set; set it to the store's URL", name)
 }
 
 // CheckVariable returns an error if only a part of the setting of a store looks like a variable.
 func CheckVariable(setting string) error {
 	if strings.Contains(setting, "${") && !envVariablePattern.MatchString(setting) {
-		return errors.New("a variable must stand for the whole store, as in ${DATABASE_URL}; in a password, write %24 for $")
+		return errors.New("a variable must be the entire store URL, as in ${DATABASE_URL}; in a password, escape $ as %24")
 	}
 	return nil
 }
@@ -110,12 +110,12 @@ func CheckPath(path string) error {
 		}
 	}
 	if right := strings.Join(segments, "/"); right != path {
-		return fmt.Errorf("a wildcard must stand for one whole segment, and has braces: write %q instead of %q", right, path)
+		return fmt.Errorf("invalid wildcard in path %q; use braces around one whole segment, as in %q", path, right)
 	}
 
 	if i := strings.IndexAny(path, "?#*^\\[<| \t"); i >= 0 {
-		return fmt.Errorf("%q is not a plain path: write one such as /orders/{id}, without a query or a regular expression, "+
-			"and %%%02X for a literal %q", path, path[i], path[i])
+		return fmt.Errorf("invalid character %q in path %q; write the path without a query or regular expression, as in /orders/{id}, "+
+			"or escape the character as %%%02X", path[i], path, path[i])
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (g *Gateway) newAdminHandler(c Config, logger *slog.Logger) http.Handler {
 		case g.draining.Err() != nil:
 			http.Error(w, "shutting down", http.StatusServiceUnavailable)
 		case !ready.storeAnswers(r.Context()):
-			http.Error(w, "the store does not answer", http.StatusServiceUnavailable)
+			http.Error(w, "store unavailable", http.StatusServiceUnavailable)
 		default:
 			_, _ = io.WriteString(w, "ok\n")
 		}
@@ -59,9 +59,9 @@ func (r *readinessCheck) storeAnswers(ctx context.Context) bool {
 	failedBefore := r.failing.Swap(err != nil)
 	switch {
 	case err != nil && !failedBefore:
-		r.logger.Warn("not ready: the store does not answer", "error", err)
+		r.logger.Warn("not ready: store unavailable", "error", err)
 	case err == nil && failedBefore:
-		r.logger.Info("ready: the store answers again")
+		r.logger.Info("ready: store available again")
 	}
 	return err == nil
 }

@@ -58,7 +58,7 @@ type Policy struct {
 }
 
 // KeySources lists the places that a key can come from, for error messages and help texts.
-const KeySources = "header:NAME, query:NAME, form:NAME or json:PATH"
+const KeySources = "header:NAME, query:NAME, form:NAME, or json:PATH"
 
 // Route selects some of the requests, and overrides the policy for them.
 type Route struct {
@@ -186,13 +186,13 @@ func (c Config) WithDefaults() Config {
 func (c Config) checkLimits() error {
 	switch {
 	case c.Timeout < time.Millisecond:
-		return fmt.Errorf("the timeout %v is too short: give it with its unit, for example %v", c.Timeout, DefaultTimeout)
+		return fmt.Errorf("invalid timeout %v; must be at least 1ms, for example %v", c.Timeout, DefaultTimeout)
 	case c.StoreTimeout < time.Millisecond:
-		return fmt.Errorf("the store timeout %v is too short: give it with its unit, for example %v", c.StoreTimeout, DefaultStoreTimeout)
+		return fmt.Errorf("invalid store timeout %v; must be at least 1ms, for example %v", c.StoreTimeout, DefaultStoreTimeout)
 	case c.CountUnknown != 0 && c.CountUnknown < time.Second:
 		return fmt.Errorf("invalid interval %v for counting unknown outcomes; must be at least 1s, for example 5m", c.CountUnknown)
 	case c.StoreConnections < 1:
-		return fmt.Errorf("the store cannot have %d connections: give a number above 0", c.StoreConnections)
+		return fmt.Errorf("invalid number of store connections %d; must be at least 1", c.StoreConnections)
 	}
 	return nil
 }
@@ -201,7 +201,7 @@ func (c Config) checkLimits() error {
 func (c Config) upstreamURL() (*url.URL, error) {
 	u, err := url.Parse(c.Upstream)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("the upstream %q is not the address of a service: write http://127.0.0.1:9000", withoutSecrets(c.Upstream))
+		return nil, fmt.Errorf("invalid upstream %q; must be an HTTP or HTTPS URL, such as http://127.0.0.1:9000", withoutSecrets(c.Upstream))
 	}
 	return u, nil
 }
@@ -215,10 +215,10 @@ func (p Policy) guarantee() (idem.Guarantee, error) {
 	case atMostOnce:
 		return idem.AtMostOnce, nil
 	case exactlyOnce:
-		return 0, errors.New("a gateway cannot provide exactly-once, because the effect is not in the transaction of its store: " +
+		return 0, errors.New("the gateway cannot provide exactly-once because the service's writes are outside its transaction; " +
 			"use at-least-once or at-most-once, or use the library inside the service")
 	}
-	return 0, fmt.Errorf("there is no guarantee %q: use at-least-once or at-most-once", p.Guarantee)
+	return 0, fmt.Errorf("invalid guarantee %q; must be at-least-once or at-most-once", p.Guarantee)
 }
 
 // operationOptions returns the options for the operation of the policy.
@@ -246,14 +246,14 @@ func (p Policy) middlewareOptions() ([]idemhttp.Option, error) {
 	case keyOptional:
 		opts = append(opts, idemhttp.WithOptionalKey())
 	default:
-		return nil, fmt.Errorf("the key is %q: use required, optional or ignored", p.Key)
+		return nil, fmt.Errorf("invalid key setting %q; must be required, optional, or ignored", p.Key)
 	}
 	if strings.ContainsAny(p.Principal, " :\t\u00a0") {
-		return nil, fmt.Errorf("the principal %q is not the name of a header: write, for example, Authorization, or none", p.Principal)
+		return nil, fmt.Errorf("invalid principal %q; must be a header name, such as X-Tenant, or none", p.Principal)
 	}
 	for _, status := range p.NoEffect {
 		if status < 300 || status > 599 {
-			return nil, fmt.Errorf("noEffect has the status %d: name statuses from 300 to 599", status)
+			return nil, fmt.Errorf("invalid noEffect status %d; must be between 300 and 599", status)
 		}
 	}
 	more, err := p.duplicateOptions()
@@ -289,7 +289,7 @@ func (p Policy) duplicateOptions() (opts []idemhttp.Option, err error) {
 	case "nothing":
 		opts = append(opts, idemhttp.WithoutFingerprint())
 	default:
-		return nil, fmt.Errorf("compare is %q: use request, content or nothing", p.Compare)
+		return nil, fmt.Errorf("invalid compare setting %q; must be request, content, or nothing", p.Compare)
 	}
 	return opts, nil
 }
@@ -307,7 +307,7 @@ func keySource(text string) (idemhttp.KeyFunc, error) {
 	name = strings.TrimSpace(name)
 	from, ok := keySources[syntax.Word(kind)]
 	if !ok || name == "" {
-		return nil, fmt.Errorf("%q is not the place of a key: write %s", text, KeySources)
+		return nil, fmt.Errorf("invalid key source %q; must be %s", text, KeySources)
 	}
 	return from(name), nil
 }

@@ -29,7 +29,7 @@ func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies,
 		}
 		network, err := netip.ParsePrefix(text)
 		if err != nil {
-			return nil, fmt.Errorf("the trusted proxy %q is invalid: write an address or a network, such as 10.0.0.0/8", text)
+			return nil, fmt.Errorf("invalid trusted proxy %q; must be an IP address or network, such as 10.0.0.0/8", text)
 		}
 		t.networks = append(t.networks, network)
 	}
@@ -45,8 +45,8 @@ func (t *trustedProxies) setForwardingHeaders(p *httputil.ProxyRequest) {
 		case len(received) == 0:
 		case !t.contains(p.In.RemoteAddr):
 			t.warnOnce.Do(func() {
-				t.logger.Warn("the header "+name+" was not passed on; if its sender is your load balancer, add it to --trusted-proxies",
-					"sender", p.In.RemoteAddr)
+				t.logger.Warn("dropped a forwarding header from an untrusted sender", "header", name, "sender", p.In.RemoteAddr,
+					"hint", "if the sender is your load balancer, add it to --trusted-proxies")
 			})
 		case name == "X-Forwarded-For":
 			p.Out.Header.Set(name, strings.Join(slices.Concat(received, p.Out.Header[name]), ", "))

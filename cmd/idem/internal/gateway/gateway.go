@@ -94,11 +94,11 @@ func New(c Config, store driver.Driver, logger *slog.Logger) (*Gateway, error) {
 	store = &timeoutStore{Driver: store, timeout: c.StoreTimeout, logger: logger}
 	g.defaultHandler = g.newDefaultHandler(logger)
 	if len(c.Routes) == 0 {
-		g.defaultHandler, err = g.newProtectedHandler("every request", c.Policy, store, logger)
+		g.defaultHandler, err = g.newProtectedHandler("policy", c.Policy, store, logger)
 		return g, err
 	}
 	for _, route := range c.Routes {
-		what := fmt.Sprintf("the route %q", route.Match)
+		what := fmt.Sprintf("route %q", route.Match)
 		route.Policy = route.withDefaults(c.Policy)
 		h, err := g.newProtectedHandler(what, route.Policy, store, logger)
 		if err != nil {
@@ -140,13 +140,12 @@ func (g *Gateway) newProtectedHandler(what string, p Policy, store driver.Driver
 		return nil, fmt.Errorf("%s: %w", what, err)
 	}
 	if p.Principal == "" && cmp.Or(p.Webhook, settingNone) == settingNone {
-		hazard := what + " has no principal, so all callers share their keys: a caller who guesses another's key gets the other's " +
-			"response; set principal to the header that says who has sent a request, or to none if callers may share keys; " +
-			"naming a header changes the stored keys, so a request from before that change runs again if it is repeated"
+		const hint = "set principal to the header that identifies the caller (this changes the stored keys, " +
+			"so retries of earlier requests run again), or to none if callers may share keys"
 		if g.strict {
-			return nil, fmt.Errorf("strict refuses this: %s", hazard)
+			return nil, fmt.Errorf("%s: strict requires a principal, or callers with the same key receive each other's responses; %s", what, hint)
 		}
-		logger.Warn(hazard)
+		logger.Warn("no principal, so callers with the same key receive each other's responses", "config", what, "hint", hint)
 	}
 	return g.withStateAndTimeouts(protect(g.proxy), p), nil
 }
@@ -232,7 +231,7 @@ func (p Policy) principal(r *http.Request) (string, error) {
 	}
 	values := r.Header.Values(p.Principal)
 	if len(values) != 1 || values[0] == "" {
-		return "", errors.New("the request must have the header " + p.Principal + " exactly once")
+		return "", errors.New("the request must have exactly one nonempty " + p.Principal + " header")
 	}
 	sum := sha256.Sum256([]byte(values[0]))
 	return hex.EncodeToString(sum[:]) + " at " + host, nil

@@ -233,9 +233,9 @@ func TestRouteThatProtectsNothingIsReported(t *testing.T) {
 	for match, want := range map[string]struct{ err, warning string }{
 		"POST /orders/:id":         {err: `"/orders/{id}"`},
 		"POST /orders/*":           {err: "{name...}"},
-		"POST|PUT /orders":         {err: "one of the methods"},
+		"POST|PUT /orders":         {err: "use POST, PUT, PATCH, or DELETE"},
 		"POST /orders?a=1":         {err: "without a query"},
-		"POST http://a.example/b":  {err: "without scheme"},
+		"POST http://a.example/b":  {err: "must not have a scheme"},
 		"POST a.example:80/orders": {err: "port"},
 		"/a//b":                    {err: `"/a/b"`},
 		"POST orders/{id}":         {warning: "write /orders/{id}"},

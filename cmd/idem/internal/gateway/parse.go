@@ -51,15 +51,15 @@ func withoutCommentLines(file []byte) (settings []byte) {
 // syntaxHintByKind says how to write the values of each kind of field.
 var syntaxHintByKind = map[reflect.Kind]string{
 	reflect.Bool:   "true or false",
-	reflect.Int:    "a whole number",
-	reflect.String: "one value, in quotes if it begins with { or [",
+	reflect.Int:    "an integer",
+	reflect.String: "a single value, in quotes if it begins with { or [",
 }
 
 // describeYAMLError returns the text of an error of the YAML library, without the types of Go. It does not quote the file, which
 // may have passwords.
 func describeYAMLError(err error) string {
 	if e, ok := errors.AsType[*yaml.TypeError](err); ok && e.Token != nil && syntaxHintByKind[e.DstType.Kind()] != "" {
-		return fmt.Sprintf("[%d:%d] the value is invalid: write %s", e.Token.Position.Line, e.Token.Position.Column, syntaxHintByKind[e.DstType.Kind()])
+		return fmt.Sprintf("[%d:%d] invalid value; must be %s", e.Token.Position.Line, e.Token.Position.Column, syntaxHintByKind[e.DstType.Kind()])
 	}
 	return yaml.FormatError(err, false, false)
 }
@@ -70,9 +70,9 @@ func invisibleCharacterHint(file []byte) string {
 		line, _, _ = strings.Cut(line, "#")
 		switch {
 		case strings.Contains(line, "\u00a0"):
-			return fmt.Sprintf("; line %d has a no-break space: replace it with a plain space", i+1)
+			return fmt.Sprintf("; replace the no-break space on line %d with a regular space", i+1)
 		case strings.HasPrefix(strings.TrimLeft(line, " "), "\t"):
-			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
+			return fmt.Sprintf("; indent line %d with spaces instead of tabs", i+1)
 		}
 	}
 	return ""

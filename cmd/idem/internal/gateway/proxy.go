@@ -35,7 +35,7 @@ func reachedNoService(res *http.Response) bool {
 	return res.StatusCode == http.StatusBadGateway && fence != "" && res.Header.Get(unreachedHeader) == fence
 }
 
-var errBalancerFoundNoInstance = &causedError{errUpstreamUnreachable, errors.New("its load balancer could not connect to the service")}
+var errBalancerFoundNoInstance = &causedError{errUpstreamUnreachable, errors.New("the load balancer could not connect to the service")}
 
 // newProxy returns a proxy to the service. It passes on the Host header, but no hop-by-hop
 // headers. It cancels a request if the service sends nothing within the timeout.
@@ -156,7 +156,11 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 		logger = logger.With("key", run.Key())
 	}
 	if !errors.Is(err, context.Canceled) && !uploadHasStalled(r) {
-		logger.WarnContext(r.Context(), "the upstream did not answer", "method", r.Method, "path", r.URL.Path, "error", err)
+		attrs := []any{"method", r.Method, "path", r.URL.Path, "error", err}
+		if !errors.Is(err, errUpstreamUnreachable) && !isSafeMethod(r.Method) {
+			attrs = append(attrs, "hint", "the request may have taken effect")
+		}
+		logger.WarnContext(r.Context(), "no response from upstream", attrs...)
 	}
 	if protected {
 		idemhttp.ReportError(w, r, idem.Transient(err))
@@ -172,7 +176,7 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	g.writeProblem(w, r, idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not answer", Status: status, Code: code})
+	g.writeProblem(w, r, idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not respond", Status: status, Code: code})
 }
 
 // problemTypePrefix is the beginning of the type of each problem.

@@ -22,12 +22,12 @@ func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) err
 		return err
 	}
 	if err := registerPatterns(new(http.ServeMux), pattern); err != nil {
-		return fmt.Errorf("%w: write a pattern such as \"POST /payments/{id}\"", err)
+		return fmt.Errorf("%w; use a pattern such as \"POST /payments/{id}\"", err)
 	}
 	if registerPatterns(&g.routes, pattern) != nil { // the error of ServeMux names lines of Go code, so it is replaced
 		other := slices.IndexFunc(g.patterns, func(other string) bool { return registerPatterns(new(http.ServeMux), other, pattern) != nil })
-		return fmt.Errorf("it conflicts with the route %q, because some requests match both and neither is more specific: "+
-			"remove one, or make one match only a part of the other's requests", g.patterns[other])
+		return fmt.Errorf("conflicts with route %q because some requests match both and neither is more specific; "+
+			"remove or narrow one of them", g.patterns[other])
 	}
 	g.patterns = append(g.patterns, pattern)
 	g.handlerByPattern[pattern] = h
@@ -52,7 +52,7 @@ func registerPatterns(mux *http.ServeMux, patterns ...string) (err error) {
 func (r Route) pattern(logger *slog.Logger) (string, error) {
 	before, after, found := strings.Cut(strings.TrimSpace(r.Match), "/")
 	if !found {
-		return "", errors.New(`it has no path: write a pattern such as "POST /payments/{id}"`)
+		return "", errors.New(`missing path; use a pattern such as "POST /payments/{id}"`)
 	}
 	space := strings.LastIndexAny(before, " \t")
 	method := strings.ToUpper(strings.TrimSpace(before[:space+1]))
@@ -61,20 +61,20 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 
 	switch {
 	case method != "" && !isProtectedMethod(method) && !isSafeMethod(method) && r.Key != keyIgnored:
-		return "", errors.New("write one of the methods POST, PUT, PATCH and DELETE, or no method for all four")
+		return "", fmt.Errorf("invalid method %q; use POST, PUT, PATCH, or DELETE, or omit the method to protect all four", method)
 	case strings.ContainsAny(host, "*^") || strings.Count(host, ":") == 1:
-		return "", errors.New(`write a host without scheme, port and wildcard, as in "POST shop.example/payments", or only the path`)
+		return "", errors.New(`the host must not have a scheme, port, or wildcard; write it as in "POST shop.example/payments", or omit it`)
 	case cleanPath(where) != where:
-		return "", fmt.Errorf("write the path as %q", cleanPath(where))
+		return "", fmt.Errorf("the path is not in canonical form; use %q", cleanPath(where))
 	case isSafeMethod(method) && r.Key != keyIgnored:
-		logger.Warn("the route protects nothing, because requests with its method need no key", "route", r.Match)
+		logger.Warn("route protects nothing because its method needs no key", "route", r.Match)
 	case host != "" && host != "localhost" && !strings.ContainsAny(host, ".:"):
-		logger.Warn("the route matches only requests to the host "+host+"; if you mean a path, write /"+host+where, "route", r.Match)
+		logger.Warn("route matches only one host", "route", r.Match, "host", host, "hint", "if you meant a path, write /"+host+where)
 	}
 
 	if err := syntax.CheckPath(where); err != nil {
 		if strings.HasSuffix(where, "*") {
-			return "", fmt.Errorf("%w; {name...} matches the whole rest of a path", err)
+			return "", fmt.Errorf("%w, or {name...} to match the rest of the path", err)
 		}
 		return "", err
 	}
@@ -116,8 +116,8 @@ func (g *Gateway) newDefaultHandler(logger *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isProtectedMethod(r.Method) && r.Header.Get(idemhttp.DefaultKeyHeader) != "" {
 			warn.Do(func() {
-				logger.Warn("a request with a key matches no route, and is not protected; add a route, with key: ignored if that is intended",
-					"method", r.Method, "path", r.URL.Path)
+				logger.Warn("request with a key matches no route and is unprotected", "method", r.Method, "path", r.URL.Path,
+					"hint", "add a route to protect it, or one with key: ignored if this is intended")
 			})
 		}
 		g.proxy.ServeHTTP(w, r)

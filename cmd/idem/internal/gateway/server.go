@@ -11,8 +11,8 @@ import (
 )
 
 // errDrainTimeout means that requests did not finish within [Config.Drain].
-var errDrainTimeout = errors.New(`requests were still running, and were cut off: "idem list --status running" shows them until their lease ends; ` +
-	`after that, at-least-once requests can be repeated, and "idem list --status unknown" shows the at-most-once requests that you must settle`)
+var errDrainTimeout = errors.New(`shutdown cut off requests that may have taken effect; "idem list --status running" shows them until their ` +
+	`leases expire, after which at-least-once requests can run again and "idem list --status unknown" shows the at-most-once requests to settle`)
 
 // Serve answers requests until ctx ends. Then it accepts no new requests, ends the event streams of
 // GET requests, waits up to c.Drain for the other running requests, and returns. It returns an
@@ -27,12 +27,12 @@ func (g *Gateway) Serve(ctx context.Context, c Config, logger *slog.Logger) erro
 	var listen net.ListenConfig
 	front, err := listen.Listen(ctx, "tcp", c.Listen)
 	if err != nil {
-		return fmt.Errorf("%w; choose another address for clients with --listen, or with listen: in the configuration file", err)
+		return fmt.Errorf("%w; choose a different address with --listen or the listen setting", err)
 	}
 	back, err := listen.Listen(ctx, "tcp", c.Admin)
 	if err != nil {
 		_ = front.Close()
-		return fmt.Errorf("%w; choose another address for /healthz, /readyz and /metrics with --admin, or with admin: in the configuration file", err)
+		return fmt.Errorf("%w; choose a different address for health checks and metrics with --admin or the admin setting", err)
 	}
 	service := newServer(g, logger)
 	admin := newServer(g.newAdminHandler(c, logger), logger)

@@ -137,7 +137,7 @@ func TestResetOfANewConnectionLeavesTheOutcomeUnknown(t *testing.T) {
 	testenv.Must(t, err)
 	wantBody(t, send(g, "POST /", "", key), "upstream_unavailable")
 	wantBody(t, send(g, "POST /", "", key), "outcome_unknown")
-	if want := "the connection to the upstream ended without a valid response"; !strings.Contains(log.String(), want) {
+	if want := "upstream connection ended without a valid response"; !strings.Contains(log.String(), want) {
 		t.Errorf("got the log %q, want %q", &log, want)
 	}
 }
@@ -181,7 +181,7 @@ func TestReadinessIsOneReadAndIsLoggedWhenItChanges(t *testing.T) {
 	if checks, reads := store.checks.Load(), int(store.reads.Load()); checks != 1 || reads != len(answers) {
 		t.Errorf("got %d checks and %d reads, want 1 and %d", checks, reads, len(answers))
 	}
-	for _, want := range []string{"nearly full", "the cable is cut", "answers again"} {
+	for _, want := range []string{"nearly full", "the cable is cut", "store available again"} {
 		if strings.Count(s.log.String(), want) != 1 {
 			t.Errorf("got the log\n%s\nwant %q once", &s.log, want)
 		}
@@ -358,7 +358,7 @@ func TestLogNamesTheKeyOfARequestThatTheServiceHasNotAnswered(t *testing.T) {
 		testenv.Must(t, err)
 
 		w := send(g, "POST /pay", "{}", "Idempotency-Key: pay-42")
-		if w.Code != http.StatusBadGateway || len(log.Lines("did not answer", "key=pay-42")) != 1 ||
+		if w.Code != http.StatusBadGateway || len(log.Lines("no response from upstream", "key=pay-42")) != 1 ||
 			len(log.Lines("outcome unknown", "key=pay-42", "EOF")) != unknown {
 			t.Errorf("%s: got %d and the log %q, want 502, the key, and %d lines about an unknown outcome", guarantee, w.Code, log.Lines(), unknown)
 		}

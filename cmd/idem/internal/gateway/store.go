@@ -42,7 +42,7 @@ func (s *timeoutStore) Release(ctx context.Context, p driver.ReleaseParams) (dri
 func (s *timeoutStore) startTimeoutTimer(ctx context.Context) *time.Timer {
 	return time.AfterFunc(s.timeout, func() {
 		if state := requestStateFrom(ctx); state != nil {
-			state.logStoreTimeoutOnce.Do(func() { s.logger.ErrorContext(ctx, "the store did not answer", "within", s.timeout) })
+			state.logStoreTimeoutOnce.Do(func() { s.logger.ErrorContext(ctx, "store request timed out", "within", s.timeout) })
 			state.cancelStoreWait()
 		}
 	})

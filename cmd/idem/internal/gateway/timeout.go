@@ -22,11 +22,11 @@ func (e *upstreamError) ErrorType() string { return e.kind }
 
 var (
 	// errUpstreamTimeout means that the request was cancelled because the service sent nothing for too long.
-	errUpstreamTimeout = &upstreamError{"upstream_timeout", "the upstream sent nothing within the timeout"}
+	errUpstreamTimeout = &upstreamError{"upstream_timeout", "timed out waiting for the upstream"}
 	// errUpstreamUnreachable means that the request was never sent, because the connection or its TLS handshake failed.
-	errUpstreamUnreachable = &upstreamError{"upstream_unreached", "the upstream cannot be reached"}
+	errUpstreamUnreachable = &upstreamError{"upstream_unreached", "upstream unreachable"}
 	// errUpstreamConnBroken means that the service may have read the request.
-	errUpstreamConnBroken = &upstreamError{"upstream_broken", "the connection to the upstream ended without a valid response"}
+	errUpstreamConnBroken = &upstreamError{"upstream_broken", "upstream connection ended without a valid response"}
 )
 
 // causedError is an [upstreamError] with the error of the transport.

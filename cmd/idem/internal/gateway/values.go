@@ -100,9 +100,9 @@ func (s *Size) Set(text string) error {
 	size := strings.Join(strings.Fields(text), " ")
 	switch {
 	case sizeWithBareLetter.MatchString(size):
-		return fmt.Errorf("the unit of the size %q is ambiguous: write kB, MB or GB for powers of 1000, and KiB, MiB or GiB for powers of 1024", text)
+		return fmt.Errorf("ambiguous unit in size %q; write kB, MB, or GB for powers of 1000, or KiB, MiB, or GiB for powers of 1024", text)
 	case ambiguousThousandsPattern.MatchString(size):
-		return fmt.Errorf("the point in the size %q may separate thousands: write a whole number, such as 1500kB", text)
+		return fmt.Errorf("ambiguous size %q, because the period may be a thousands separator; write a whole number, such as 1500kB", text)
 	case sizeWithUnit.MatchString(size):
 		if n, err := humanize.ParseBytes(size); err == nil && n <= math.MaxInt {
 			*s = Size(n)
@@ -118,7 +118,7 @@ func (s *Size) Set(text string) error {
 		*s = Size(n)
 		return nil
 	}
-	return fmt.Errorf("invalid size %q: write a number of bytes, or one with a unit, such as 512KiB, 10MB or 8MiB", text)
+	return fmt.Errorf("invalid size %q; write a number of bytes or a size such as 512KiB, 10MB, or 8MiB", text)
 }
 
 // String returns the number of bytes.

@@ -24,8 +24,8 @@ import (
 // Forms lists the forms of a store's URL, for error messages and help texts. If the program does
 // not use the default table (for Redis, the default key prefix), append # and the name to the URL,
 // as in postgres://idem@db/shop#my_records.
-const Forms = "sqlite:PATH, postgres://USER@HOST/DB, mysql://USER@HOST/DB, mongodb://USER@HOST/DB or redis://HOST; " +
-	"add #NAME for another table, collection or prefix; or dynamodb://TABLE (a preview, tested against an emulator and not yet against AWS)"
+const Forms = "sqlite:PATH, postgres://USER@HOST/DB, mysql://USER@HOST/DB, mongodb://USER@HOST/DB, or redis://HOST " +
+	"(add #NAME for a custom table, collection, or prefix), or dynamodb://TABLE (a preview, tested against an emulator and not yet against AWS)"
 
 // Options are the options of [Open].
 type Options = stores.Options
@@ -101,5 +101,5 @@ func Steps(address string) ([]idemsql.Step, error) {
 }
 
 func unknownKind(u stores.URL) error {
-	return fmt.Errorf("the store %q has an unknown kind: write %s", u.Scheme, Forms)
+	return fmt.Errorf("unknown store scheme %q; use %s", u.Scheme, Forms)
 }
