@@ -149,8 +149,8 @@ func TestIncompleteFormIsShownAgainWithItsContent(t *testing.T) {
 	for says, filled := range map[string][]string{
 		"not valid JSON":          {"action", "succeeded", "result", "receipt 7", "why", "ticket 7"},
 		"Enter the error message": {"action", "failed", "why", "ticket 7"},
-		"choose what":             {"action", "", "why", "ticket 7"},
-		"Enter a reason,":         {"action", "succeeded", "result", "ticket 7", "result", `"ticket 7"`},
+		"Choose what":             {"action", "", "why", "ticket 7"},
+		"Enter a reason for":      {"action", "succeeded", "result", "ticket 7", "result", `"ticket 7"`},
 	} {
 		p := s.post(lostChange, s.get(lostRecord).form(filled...))
 		if p.status != http.StatusUnprocessableEntity || !p.says(says) || !p.says("ticket 7") {

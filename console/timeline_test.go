@@ -31,7 +31,7 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		for key, says := range map[string][]string{
 			"lost":    {"ran for 0s", "unknown for 2 hours", "kept forever"},
-			"running": {"running for 2 hours", "the lease ends in 1 hour"},
+			"running": {"running for 2 hours", "lease expires in 1 hour"},
 		} {
 			answer := httptest.NewRecorder()
 			pages.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/record?scope=payments&key="+key, http.NoBody))

@@ -28,7 +28,7 @@ With --actions, you can also record what happened to a key, rerun idem.Later job
 		Args:    requireNoArgs,
 	}
 	flags := cmd.Flags()
-	port := flags.Uint16("port", 0, "the port to listen on at 127.0.0.1 (default: any free port)")
+	port := flags.Uint16("port", 0, "the port to use on 127.0.0.1 (default: any free port)")
 	results := flags.Bool("results", false, "show stored results, failures, and inputs, which can contain personal data")
 	actions := flags.Bool("actions", false, "allow changing records from the console")
 	who := flags.String("who", userName(), "your name, for the audit log")

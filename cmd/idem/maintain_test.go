@@ -92,7 +92,7 @@ func TestPurgeDeletesOnlyExpiredRecords(t *testing.T) {
 		"UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1, purge_at = purge_at - ?1 WHERE id <> ?2", week, []byte("new"))
 	testenv.Must(t, err)
 	testenv.Must(t, db.Close())
-	if got := command(t, "purge", "--store", address); got.status != 0 || got.stdout != "2 expired records were deleted.\n" {
+	if got := command(t, "purge", "--store", address); got.status != 0 || got.stdout != "Deleted 2 expired records.\n" {
 		t.Errorf("got %+v, want two deleted records", got)
 	}
 	if _, runs, err := pay(t, op, "new", nil); runs != 0 || err != nil {

@@ -74,10 +74,10 @@ func TestOutcomeThatCannotBeShownSaysWhy(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
 	for says, o := range map[string]idem.OperationOption{
-		"encrypted or compressed the outcome (secret)": idem.WithTransforms(secret{}),
-		`the codec "private"`:                          idem.WithCodec(private{codec.JSON()}),
-		"it was too large":                             idem.WithMaxResultSize(1),
-		"":                                             idem.WithoutErrorText(),
+		"outcome is encrypted or compressed (secret)": idem.WithTransforms(secret{}),
+		`the "private" codec`:                         idem.WithCodec(private{codec.JSON()}),
+		"it was too large":                            idem.WithMaxResultSize(1),
+		"":                                            idem.WithoutErrorText(),
 	} {
 		op := stores.Operation(t, "payments", d, idem.AtLeastOnce, o)
 		_, err := idem.Execute(t.Context(), says+"!", returns("long enough"), idem.On(op))

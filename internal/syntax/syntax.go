@@ -110,7 +110,7 @@ func CheckPath(path string) error {
 		}
 	}
 	if right := strings.Join(segments, "/"); right != path {
-		return fmt.Errorf("invalid wildcard in path %q; use braces around one whole segment, as in %q", path, right)
+		return fmt.Errorf("invalid path %q; a wildcard must stand for one whole segment and use braces, as in %q", path, right)
 	}
 
 	if i := strings.IndexAny(path, "?#*^\\[<| \t"); i >= 0 {

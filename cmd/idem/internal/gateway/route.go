@@ -74,7 +74,7 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 
 	if err := syntax.CheckPath(where); err != nil {
 		if strings.HasSuffix(where, "*") {
-			return "", fmt.Errorf("%w, or {name...} to match the rest of the path", err)
+			return "", fmt.Errorf("%w (use {name...} to match the rest of the path)", err)
 		}
 		return "", err
 	}
