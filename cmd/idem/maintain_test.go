@@ -51,8 +51,8 @@ func TestDoctorReportsMissingTablesAndMigrateCreatesThem(t *testing.T) {
 			t.Errorf("got %+v, want the status 0 and a text with \"up to date\"", got)
 		}
 	}
-	if got := command(t, "doctor", "--store", address); got.status != 0 || !strings.Contains(got.stdout, "as here") {
-		t.Errorf("got %+v, want the status 0 and a text with \"as here\"", got)
+	if got := command(t, "doctor", "--store", address); got.status != 0 || !strings.Contains(got.stdout, "in sync") {
+		t.Errorf("got %+v, want the status 0 and a text with \"in sync\"", got)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestPurgeDeletesOnlyExpiredRecords(t *testing.T) {
 		"UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1, purge_at = purge_at - ?1 WHERE id <> ?2", week, []byte("new"))
 	testenv.Must(t, err)
 	testenv.Must(t, db.Close())
-	if got := command(t, "purge", "--store", address); got.status != 0 || got.stdout != "2 expired records were deleted.\n" {
+	if got := command(t, "purge", "--store", address); got.status != 0 || got.stdout != "Deleted 2 expired records.\n" {
 		t.Errorf("got %+v, want two deleted records", got)
 	}
 	if _, runs, err := pay(t, op, "new", nil); runs != 0 || err != nil {
