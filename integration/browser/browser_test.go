@@ -52,13 +52,13 @@ func TestOperatorResolvesTheOldestUnknownPaymentByKeyboard(t *testing.T) {
 	b.press("the bank has booked it")
 	b.photograph("console-record.png")
 	b.press(kb.Enter)
-	b.see("Is this right?")
+	b.see("Confirm this change")
 	if p := pay(t, payments, "pay-42", nil); p.ran || !errors.Is(p.err, idem.ErrOutcomeUnknown) {
 		t.Errorf("the payment was resolved without confirmation: %+v", p)
 	}
 	b.reach("Record it")
 	b.press(kb.Enter)
-	b.see("The result is recorded.")
+	b.see("Result recorded.")
 	if p := pay(t, payments, "pay-42", nil); p != (payment{charge: charge{"ch_9", 500}}) {
 		t.Errorf("the next caller got %+v, want the recorded result", p)
 	}

@@ -62,8 +62,8 @@ func (b browser) recordResponse(code, header, body string) {
 		b.reach(field[0])
 		b.press(field[1])
 	}
-	b.see("Is this right?")
+	b.see("Confirm this change")
 	b.reach("Record it")
 	b.press(kb.Enter)
-	b.see("The response is recorded.")
+	b.see("Response recorded.")
 }
