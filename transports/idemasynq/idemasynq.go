@@ -53,7 +53,7 @@ func TaskID(t *asynq.Task) (string, error) {
 	if w := t.ResultWriter(); w != nil {
 		return w.TaskID(), nil
 	}
-	return "", errors.New("the task has no ID, because it does not come from a queue")
+	return "", errors.New("task has no ID because it did not come from a queue")
 }
 
 // work is a task together with its handler.
@@ -70,7 +70,7 @@ type work struct {
 // idem.JoinKey(type, key) and the scope "task".
 func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.WrapOption) (asynq.MiddlewareFunc, error) {
 	if key == nil {
-		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemasynq: the key function is nil: use Header or TaskID"}
+		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemasynq: key function must not be nil; use Header or TaskID"}
 	}
 	handle, err := idemqueue.Handler(op, "task",
 		func(w work) (string, error) {
@@ -88,7 +88,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*asynq.Task], opts ...idem.
 		return asynq.HandlerFunc(func(ctx context.Context, t *asynq.Task) error {
 			name := func() string {
 				id, _ := asynq.GetTaskID(ctx)
-				return fmt.Sprintf("the task %q of the type %q", id, t.Type())
+				return fmt.Sprintf("task %q of type %q", id, t.Type())
 			}
 			d := work{t, next}.handleBeforeDeadline(delivery.WithMessage(ctx, delivery.Message{Name: name, Rejected: skipsRetry}), handle)
 			switch {

@@ -151,8 +151,8 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": testenv.ErrorOf(idemasynq.Middleware(op, nil)),
-		"the operation is nil":    testenv.ErrorOf(idemasynq.Middleware(nil, idemasynq.TaskID)),
+		"key function must not be nil": testenv.ErrorOf(idemasynq.Middleware(op, nil)),
+		"the operation is nil":         testenv.ErrorOf(idemasynq.Middleware(nil, idemasynq.TaskID)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

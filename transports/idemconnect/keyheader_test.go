@@ -57,8 +57,8 @@ func TestInvalidNameOfTheKeyHeaderIsRefused(t *testing.T) {
 	t.Parallel()
 	s := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect", idemconnect.WithOptionalKey())
 	for name, says := range map[string]string{
-		" ": "is blank", ":path": "consists of letters", "Payment-Key-Bin": "for binary values", "Grpc-Key": "reserves",
-		"Connect-Timeout-Ms": "reserves", "Content-Type": "reserves",
+		" ": "must not be blank", ":path": "may contain only letters", "Payment-Key-Bin": "for binary values",
+		"Grpc-Key": "reserved by the protocol", "Connect-Timeout-Ms": "reserved by the protocol", "Content-Type": "reserved by the protocol",
 	} {
 		option := idemconnect.WithKeyHeader(name)
 		_, server := idemconnect.Interceptor(map[string]*idem.Operation{unary: operation(t, stores.Memory(t), idem.AtLeastOnce)}, option)

@@ -75,7 +75,7 @@ func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 		}
 		a := outer.call(key, "500")
 		a.wantProblem(t, connect.CodeAborted, idemconnect.InProgress, true)
-		if a.err == nil || a.err.Message() != "another operation that this call needs is in progress" {
+		if a.err == nil || a.err.Message() != "an operation that this call depends on is in progress" {
 			t.Errorf("%s: got %v, want the message that another operation is in progress", key, a.err)
 		}
 	}

@@ -52,8 +52,8 @@ func TestInvalidScopeIsRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for says, option := range map[string]idemconnect.Option{
-		`WithScope(""): the name is blank`: idemconnect.WithScope("", unary),
-		other + " is not protected":        idemconnect.WithScope("charges", other),
+		`WithScope(""): name must not be blank`: idemconnect.WithScope("", unary),
+		other + " is not protected":             idemconnect.WithScope("charges", other),
 	} {
 		_, err := idemconnect.Interceptor(map[string]*idem.Operation{unary: op}, option)
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {

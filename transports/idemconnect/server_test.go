@@ -54,19 +54,19 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 		op              *idem.Operation
 		opts            []idemconnect.Option
 	}{
-		{"streams: there is no single request", pb.TestService_StreamingInputCall_FullMethodName, op, nil},
-		{"streams: there is no single request", pb.TestService_StreamingOutputCall_FullMethodName, op, nil},
-		{"there is no such method", "/plain.Service/Do", op, nil},
-		{"there is no such method", "grpc.testing.TestService/UnaryCall", op, nil},
-		{"there is no such method", "/grpc.testing.TestService", op, nil},
-		{"the operation is nil", unary, nil, nil},
+		{"streaming methods are not supported", pb.TestService_StreamingInputCall_FullMethodName, op, nil},
+		{"streaming methods are not supported", pb.TestService_StreamingOutputCall_FullMethodName, op, nil},
+		{"unknown method", "/plain.Service/Do", op, nil},
+		{"unknown method", "grpc.testing.TestService/UnaryCall", op, nil},
+		{"unknown method", "/grpc.testing.TestService", op, nil},
+		{"operation must not be nil", unary, nil, nil},
 		{"raw codec stores only []byte", unary, raw, nil},
-		{"an option must not be nil", unary, op, []idemconnect.Option{nil}},
-		{"WithPrincipal: the argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithPrincipal(nil)}},
-		{"WithFingerprint: the argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithFingerprint(nil)}},
-		{"WithFinal: the argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithFinal(nil)}},
-		{"WithRollback: the argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithRollback(nil)}},
-		{"WithLogger: the argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithLogger(nil)}},
+		{"option must not be nil", unary, op, []idemconnect.Option{nil}},
+		{"WithPrincipal: argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithPrincipal(nil)}},
+		{"WithFingerprint: argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithFingerprint(nil)}},
+		{"WithFinal: argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithFinal(nil)}},
+		{"WithRollback: argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithRollback(nil)}},
+		{"WithLogger: argument must not be nil", unary, op, []idemconnect.Option{idemconnect.WithLogger(nil)}},
 	} {
 		_, err := idemconnect.Interceptor(map[string]*idem.Operation{row.procedure: row.op}, row.opts...)
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), row.says) {

@@ -59,14 +59,14 @@ func Listener[E any](
 ) (func(context.Context, E) error, error) {
 	switch {
 	case strings.TrimSpace(name) == "":
-		return nil, configError("the listener has no name: choose one, and keep it, because it is stored")
+		return nil, configError("listener name must not be blank; choose a stable name, because it is stored")
 	case fn == nil:
-		return nil, configError("the listener %q is nil", name)
+		return nil, configError("listener %q must not be nil", name)
 	}
 	c := config[E]{key: keyFromEventMethod[E]}
 	for _, o := range opts {
 		if o == nil {
-			return nil, configError("the listener %q: an option must not be nil", name)
+			return nil, configError("listener %q: option must not be nil", name)
 		}
 		o(&c)
 	}
@@ -107,7 +107,7 @@ func keyFromEventMethod[E any](e E) (string, error) {
 	if i, ok := any(&e).(Identified); ok {
 		return i.IdempotencyKey(), nil
 	}
-	return "", fmt.Errorf("a %T has no method IdempotencyKey() string: add one, or use idemevent.WithKey", e)
+	return "", fmt.Errorf("%T has no IdempotencyKey() string method; add one, or use idemevent.WithKey", e)
 }
 
 // Dispatcher delivers events to listeners. It's safe for concurrent use.
@@ -124,7 +124,7 @@ type Dispatcher[E any] struct {
 // them. If op is nil, it returns an [*idem.Error] with the reason [idem.ErrConfig].
 func NewDispatcher[E any](op *idem.Operation, opts ...Option[E]) (*Dispatcher[E], error) {
 	if op == nil {
-		return nil, configError("the operation is nil: build one with idem.New or idem.NewOperation")
+		return nil, configError("operation must not be nil; create one with idem.New")
 	}
 	return &Dispatcher[E]{op: op, opts: opts, names: map[string]bool{}}, nil
 }
@@ -139,7 +139,7 @@ func (d *Dispatcher[E]) Listen(name string, fn func(context.Context, E) error, o
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.names[name] {
-		return configError("there are two listeners named %q: give each its own name", name)
+		return configError("duplicate listener name %q", name)
 	}
 	d.names[name] = true
 	d.listeners = append(d.listeners, l)

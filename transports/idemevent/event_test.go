@@ -201,12 +201,12 @@ func TestWrongListenerIsRefused(t *testing.T) {
 	testenv.Must(t, err)
 	testenv.Must(t, d.Listen("mail", fn))
 	for says, err := range map[string]error{
-		"has no name":          d.Listen(" ", fn),
-		"is nil":               d.Listen("x", nil),
-		"must not be nil":      testenv.ErrorOf(idemevent.Listener(op, "z", fn, nil)),
-		"two listeners named":  d.Listen("mail", fn),
-		"the operation is nil": testenv.ErrorOf(idemevent.NewDispatcher[orderPaid](nil)),
-		"was the unit":         testenv.ErrorOf(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
+		"listener name must not be blank": d.Listen(" ", fn),
+		`listener "x" must not be nil`:    d.Listen("x", nil),
+		"option must not be nil":          testenv.ErrorOf(idemevent.Listener(op, "z", fn, nil)),
+		"duplicate listener name":         d.Listen("mail", fn),
+		"operation must not be nil":       testenv.ErrorOf(idemevent.NewDispatcher[orderPaid](nil)),
+		"was the unit":                    testenv.ErrorOf(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -24,11 +24,11 @@ import (
 // with the reason [idem.ErrConfig].
 func MethodsByOption(ext protoreflect.ExtensionType, r *idem.Registry) (map[string]*idem.Operation, error) {
 	if ext == nil || r == nil {
-		return nil, configError("the extension or the registry is nil")
+		return nil, configError("extension and registry must not be nil")
 	}
 	desc := ext.TypeDescriptor()
 	if desc.ContainingMessage().FullName() != "google.protobuf.MethodOptions" || desc.Kind() != protoreflect.StringKind || desc.IsList() {
-		return nil, configError("%s is not a string option of methods: extend google.protobuf.MethodOptions", desc.FullName())
+		return nil, configError("invalid option %s; must be a string field that extends google.protobuf.MethodOptions", desc.FullName())
 	}
 	methods, errs := map[string]*idem.Operation{}, []error(nil)
 	for _, m := range methodsWithOption(ext) {
@@ -39,7 +39,7 @@ func MethodsByOption(ext protoreflect.ExtensionType, r *idem.Registry) (map[stri
 		methods[rpc.MethodName(m)] = op
 	}
 	if len(methods) == 0 {
-		return nil, configError("no method has the option %s: import the generated packages", desc.FullName())
+		return nil, configError("no method has option %s; import the generated packages", desc.FullName())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/bridge"
@@ -16,10 +17,10 @@ import (
 // This file decides what is stored if a router's adapter reports that the recorder does not have the whole response.
 
 var (
-	errHandlerAbandoned = errors.New("a timeout inside the middleware has answered while the handler is running, so its outcome is lost: " +
-		"put the timeout before the adapter, or set a time limit inside the handler")
-	errResponseLost = errors.New("a timeout before the adapter has overwritten the response of the handler, so a retry gets " +
-		"response_omitted: set a time limit inside the handler")
+	errHandlerAbandoned = errors.New("timeout middleware responded while the handler was still running, so the handler's outcome is lost; " +
+		"add the timeout middleware before idem's, or set a timeout inside the handler")
+	errResponseLost = errors.New("outer timeout middleware overwrote the handler's response, so a retry may receive response_omitted; " +
+		"set a timeout inside the handler instead")
 )
 
 // finishAfterTimeout ends a run in which a timeout middleware has already responded to the client.
@@ -73,8 +74,8 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 
 	mayBeFinal := stores || x.adapterLink.Render == nil && status == 0
 	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce operation cannot register errors
-		x.warnOnce(r, "a duplicate cannot get the handler's error of the type "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+
-			" back as it was: if it is an answer, register it with idem.Replayable or idem.ReplayableSentinel")
+		x.warnOnce(r, "cannot replay the handler's "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+" error unchanged; "+
+			"if the error is a final result, register it with idem.Replayable or idem.ReplayableSentinel")
 	}
 	switch {
 	case !stores:
@@ -186,9 +187,11 @@ func (x *handlerRun) encodeRouterState() []byte {
 	return state.encode()
 }
 
-// warnOnce logs a mistake in the set-up, unless it has been logged before. The text must contain no data.
+// warnOnce logs a mistake in the set-up, unless it has been logged before. The text must contain no data. Its advice, which
+// follows a semicolon, becomes the hint attribute.
 func (c *config) warnOnce(r *http.Request, text string) {
 	if _, logged := c.loggedWarnings.LoadOrStore(text, true); !logged {
-		c.logger.WarnContext(r.Context(), "idemhttp: "+text, "method", r.Method, "path", r.URL.Path)
+		mistake, hint, _ := strings.Cut(text, "; ")
+		c.logger.WarnContext(r.Context(), "idemhttp: "+mistake, "method", r.Method, "path", r.URL.Path, "hint", hint)
 	}
 }

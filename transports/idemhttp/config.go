@@ -58,7 +58,7 @@ func newConfig(opts []Option) (config, error) {
 	}
 	for _, o := range opts {
 		if o == nil {
-			return c, errors.New("idemhttp: an option must not be nil")
+			return c, errors.New("idemhttp: option must not be nil")
 		}
 		if err := o.apply(&c); err != nil {
 			return c, fmt.Errorf("idemhttp: %w", err)
@@ -75,7 +75,7 @@ func newConfig(opts []Option) (config, error) {
 // checkMethod returns an error if requests with the method of a route have no keys.
 func (c *config) checkMethod(method string) error {
 	if !slices.Contains(c.methods, method) {
-		return fmt.Errorf("the method %q is not protected: write one of %s", method, strings.Join(c.methods, ", "))
+		return fmt.Errorf("method %q is not protected; use one of %s", method, strings.Join(c.methods, ", "))
 	}
 	return nil
 }

@@ -259,13 +259,22 @@ func TestAnswerToAFailureSaysWhatARetryFinds(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			v := rules.Setup{Open: opener(testenv.SQLite), Guarantee: c.guarantee}.Serve(t, idemhttp.WithOptionalKey())
+			var log testenv.Log
+			v := rules.Setup{Open: opener(testenv.SQLite), Guarantee: c.guarantee}.Serve(t, idemhttp.WithOptionalKey(), idemhttp.WithLogger(log.Logger()))
 			v.Handler = idemhttp.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) error { return c.fail(r.Context()) }).ServeHTTP
 
 			got := v.Send(rules.Request{Key: c.key})
 			got.WantProblem(t, http.StatusInternalServerError, c.code)
 			if got.Header.Get("Retry-After") != c.retryAfter {
 				t.Errorf("got Retry-After %q, want %q", got.Header.Get("Retry-After"), c.retryAfter)
+			}
+
+			want := "idemhttp: the request failed"
+			if c.code == "outcome_unknown" {
+				want = "idemhttp: handler failed but may have taken effect"
+			}
+			if lines := log.Lines("level=ERROR"); len(lines) != 1 || !strings.Contains(lines[0], want) {
+				t.Errorf("got the log lines %q, want one that says %q", lines, want)
 			}
 		})
 	}
@@ -276,7 +285,7 @@ func TestUndeclaredErrorOfALaterRunIsNotCalledFailed(t *testing.T) {
 	v := onMemory.Serve(t)
 	for i, failure := range []error{context.DeadlineExceeded, errors.New("already paid")} {
 		v.Handler = idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return failure }).ServeHTTP
-		if got := v.Send(rules.Request{Key: "k"}); got.Header.Get("Retry-After") != []string{"1", "2"}[i] || !strings.Contains(got.Body, "not finished") {
+		if got := v.Send(rules.Request{Key: "k"}); got.Header.Get("Retry-After") != []string{"1", "2"}[i] || !strings.Contains(got.Body, "did not finish") {
 			t.Errorf("%v: got %+v, want to hear that the request is not finished", failure, got)
 		}
 	}

@@ -156,10 +156,10 @@ func TestScopeWithTheNameOfARouteKeepsItsRecords(t *testing.T) {
 func TestRouteThatCannotMatchIsRefused(t *testing.T) {
 	t.Parallel()
 	for want, option := range map[string]idemhttp.Option{
-		`"/a/{id}"`:         idemhttp.WithEqualPaths("/a/:id", "/b/:id"),
-		`"/b/{id}"`:         idemhttp.WithScope("s", "POST /b/<id>"),
-		"write one of POST": idemhttp.WithScope("s", "post /a"),
-		"a slash":           idemhttp.WithScope("s", "POST a"),
+		`"/a/{id}"`:       idemhttp.WithEqualPaths("/a/:id", "/b/:id"),
+		`"/b/{id}"`:       idemhttp.WithScope("s", "POST /b/<id>"),
+		"use one of POST": idemhttp.WithScope("s", "post /a"),
+		"a slash":         idemhttp.WithScope("s", "POST a"),
 	} {
 		if _, err := idemhttp.New(inMemory(t), option); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %s", err, want)
@@ -170,5 +170,5 @@ func TestRouteThatCannotMatchIsRefused(t *testing.T) {
 func TestNestedCallInProgressHasItsOwnMessage(t *testing.T) {
 	t.Parallel()
 	h := idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return &idem.Error{Reason: idem.ErrInProgress} })
-	sentTo("/pay").expect(t, behind(t, inMemory(t), h), `Another operation that this request needs is in progress","status":409,"code":"in_progress"`)
+	sentTo("/pay").expect(t, behind(t, inMemory(t), h), `An operation that this request depends on is in progress","status":409,"code":"in_progress"`)
 }

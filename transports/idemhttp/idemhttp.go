@@ -33,8 +33,8 @@ func New(op *idem.Operation, opts ...Option) (func(http.Handler) http.Handler, e
 		return nil, err
 	}
 	if m.principal == nil && !m.withoutPrincipal {
-		m.logger.Warn("idemhttp: no principal is configured, so all callers of a route share their keys: a caller who guesses " +
-			"another's key gets the other's response; use WithPrincipal, or WithoutPrincipal if callers may share keys" + handler.PrincipalChangesKeys)
+		m.logger.Warn("idemhttp: no principal is configured, so a caller who guesses another's key receives their response",
+			"hint", "pass WithPrincipal, or WithoutPrincipal if callers may share keys"+handler.PrincipalChangesKeys)
 	}
 	return func(next http.Handler) http.Handler {
 		return &middleware{config: m.config, op: m.op, next: next, routerWrapper: detectRouterWrapper(next)}
@@ -52,7 +52,7 @@ type middleware struct {
 
 func newMiddleware(op *idem.Operation, opts []Option) (*middleware, error) {
 	if op == nil {
-		return nil, errors.New("idemhttp: the operation is nil: build one with idem.New or idem.NewOperation")
+		return nil, errors.New("idemhttp: operation must not be nil; create one with idem.New")
 	}
 	c, err := newConfig(opts)
 	if err != nil {
@@ -123,7 +123,7 @@ func (m *middleware) appendExecuteOptions(opts []idem.ExecuteOption, r *http.Req
 	}
 	opts, err := m.appendFingerprint(opts, r, scope, query)
 	if err != nil {
-		return nil, m.misconfiguredRefusal(r, key, fmt.Errorf("the function passed to WithFingerprint failed: %w", err))
+		return nil, m.misconfiguredRefusal(r, key, fmt.Errorf("WithFingerprint function failed: %w", err))
 	}
 	return m.appendFirstFormatOptions(opts, r), nil
 }
@@ -135,7 +135,7 @@ func (m *middleware) requestPrincipal(r *http.Request) (string, *refusal) {
 	}
 	principal, err := m.principal(r)
 	if err != nil {
-		m.logger.WarnContext(r.Context(), "idemhttp: a request was refused, because the function of WithPrincipal has failed",
+		m.logger.WarnContext(r.Context(), "idemhttp: request rejected because the WithPrincipal function failed",
 			"method", r.Method, "path", r.URL.Path, "error", err)
 	}
 	if err != nil || principal == "" {

@@ -216,35 +216,35 @@ func TestWrongOptionsSayWhatToWrite(t *testing.T) {
 	t.Parallel()
 	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	for want, o := range map[string]idemhttp.Option{
-		"an option must not be nil":                         nil,
-		`WithMethods: "GET" needs no key`:                   idemhttp.WithMethods(http.MethodPost, http.MethodGet),
-		"name the methods that need a key":                  idemhttp.WithMethods(),
-		"WithKey: the argument must not be nil":             idemhttp.WithKey(nil),
-		"a header needs a name":                             idemhttp.WithHeaderNames("", "x"),
-		`"payments" does not begin with a slash`:            idemhttp.WithEqualPaths("/payments", "payments"),
-		"must stand for one whole segment":                  idemhttp.WithEqualPaths("/orders/{id:[0-9]+}", "/orders/{id}"),
-		"use the same names in all paths":                   idemhttp.WithEqualPaths("/orders/{id}", "/orders/{order}"),
-		`write "POST"`:                                      idemhttp.WithMethods("post"),
-		"WithProblemWriter: the argument must not be nil":   idemhttp.WithProblemWriter(nil),
-		"WithPrincipal: the argument must not be nil":       idemhttp.WithPrincipal(nil),
-		"WithFingerprint: the argument must not be nil":     idemhttp.WithFingerprint(nil),
-		"WithMaxBody(0): give a number":                     idemhttp.WithMaxBody(0),
-		"WithMaxResponse(-1): give a number":                idemhttp.WithMaxResponse(-1),
-		"Set-Cookie is never stored":                        idemhttp.WithStoredHeaders("set-cookie"),
-		"Authorization is never stored":                     idemhttp.WithStoredHeaders("authorization"),
-		"Proxy-Authenticate is never stored":                idemhttp.WithStoredHeaders("proxy-authenticate"),
-		"WithFinal: the argument must not be nil":           idemhttp.WithFinal(nil),
-		"WithRollback: the argument must not be nil":        idemhttp.WithRollback(nil),
-		"WithAuthorize: the argument must not be nil":       idemhttp.WithAuthorize(nil),
-		"WithRedact: the argument must not be nil":          idemhttp.WithRedact(nil),
-		"WithFailureRenderer: the argument must not be nil": idemhttp.WithFailureRenderer(nil),
-		"WithLogger: the argument must not be nil":          idemhttp.WithLogger(nil),
+		"option must not be nil":                        nil,
+		`WithMethods: method "GET" does not need a key`: idemhttp.WithMethods(http.MethodPost, http.MethodGet),
+		"at least one method is required":               idemhttp.WithMethods(),
+		"WithKey: argument must not be nil":             idemhttp.WithKey(nil),
+		"header names must not be empty":                idemhttp.WithHeaderNames("", "x"),
+		`"payments" must begin with a slash`:            idemhttp.WithEqualPaths("/payments", "payments"),
+		"must stand for one whole segment":              idemhttp.WithEqualPaths("/orders/{id:[0-9]+}", "/orders/{id}"),
+		"use the same names in all paths":               idemhttp.WithEqualPaths("/orders/{id}", "/orders/{order}"),
+		`use "POST"`:                                    idemhttp.WithMethods("post"),
+		"WithProblemWriter: argument must not be nil":   idemhttp.WithProblemWriter(nil),
+		"WithPrincipal: argument must not be nil":       idemhttp.WithPrincipal(nil),
+		"WithFingerprint: argument must not be nil":     idemhttp.WithFingerprint(nil),
+		"WithMaxBody(0); must be at least 1":            idemhttp.WithMaxBody(0),
+		"WithMaxResponse(-1); must be at least 1":       idemhttp.WithMaxResponse(-1),
+		"Set-Cookie is never stored":                    idemhttp.WithStoredHeaders("set-cookie"),
+		"Authorization is never stored":                 idemhttp.WithStoredHeaders("authorization"),
+		"Proxy-Authenticate is never stored":            idemhttp.WithStoredHeaders("proxy-authenticate"),
+		"WithFinal: argument must not be nil":           idemhttp.WithFinal(nil),
+		"WithRollback: argument must not be nil":        idemhttp.WithRollback(nil),
+		"WithAuthorize: argument must not be nil":       idemhttp.WithAuthorize(nil),
+		"WithRedact: argument must not be nil":          idemhttp.WithRedact(nil),
+		"WithFailureRenderer: argument must not be nil": idemhttp.WithFailureRenderer(nil),
+		"WithLogger: argument must not be nil":          idemhttp.WithLogger(nil),
 	} {
 		if _, err := idemhttp.New(op, o); err == nil || !strings.HasPrefix(err.Error(), "idemhttp: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want one that says %q", err, want)
 		}
 	}
-	if _, err := idemhttp.New(nil); err == nil || !strings.Contains(err.Error(), "idem.NewOperation") {
+	if _, err := idemhttp.New(nil); err == nil || !strings.Contains(err.Error(), "create one with idem.New") {
 		t.Errorf("without an operation: got the error %v, want one that says how to build one", err)
 	}
 }

@@ -52,7 +52,7 @@ func (r *recorder) Header() http.Header { return r.header }
 func (r *recorder) WriteHeader(status int) {
 	switch {
 	case status < 100 || status > 999:
-		panic(fmt.Sprintf("idemhttp: the handler has written the invalid status %d", status)) // net/http panics too
+		panic(fmt.Sprintf("idemhttp: handler wrote invalid status code %d", status)) // net/http panics too
 	case r.passThrough, r.hijacked: // after Hijack, net/http logs the call as a mistake
 		r.w.WriteHeader(status)
 	case r.closed:

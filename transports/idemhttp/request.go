@@ -13,7 +13,7 @@ import (
 
 var refusalBodyTooLarge = &refusal{status: http.StatusRequestEntityTooLarge, code: "body_too_large"}
 
-var errBodyConsumed = errors.New("the body was read before this middleware: put the middleware around what reads the body")
+var errBodyConsumed = errors.New("request body was already read; add idem's middleware before any middleware that reads the body")
 
 // bufferedBody is a request body that was read to its end. It can be read again.
 type bufferedBody struct {

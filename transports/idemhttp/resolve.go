@@ -18,9 +18,9 @@ func validateResolvedOutcome(value any, failure error) (result any, err error) {
 	switch res, ok := value.(Response); {
 	case failure != nil:
 	case !ok:
-		err = fmt.Errorf("the result is a %T: pass an idemhttp.Response", value)
+		err = fmt.Errorf("invalid result type %T; must be idemhttp.Response", value)
 	case res.Status < http.StatusOK || res.Status > maxStatus:
-		err = fmt.Errorf("the response has the status %d: set one such as 201", res.Status)
+		err = fmt.Errorf("invalid response status %d; must be between %d and %d", res.Status, http.StatusOK, maxStatus)
 	}
 	return nil, err
 }

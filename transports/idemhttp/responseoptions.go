@@ -15,7 +15,7 @@ import (
 func WithMaxResponse(n int) Option {
 	return optionFunc(func(c *config) error {
 		if n < 1 {
-			return fmt.Errorf("WithMaxResponse(%d): give a number of bytes above 0", n)
+			return fmt.Errorf("invalid WithMaxResponse(%d); must be at least 1 byte", n)
 		}
 		c.maxResponse = n
 		return nil
@@ -31,7 +31,7 @@ func WithStoredHeaders(names ...string) Option {
 		for _, name := range names {
 			name = textproto.CanonicalMIMEHeaderKey(name)
 			if isNeverStored(name) {
-				return fmt.Errorf("WithStoredHeaders: %s is never stored: it belongs to one exchange or one caller", name)
+				return fmt.Errorf("WithStoredHeaders: %s is never stored, because it is specific to one request or caller", name)
 			}
 			c.storedHeaders = append(c.storedHeaders, name)
 		}

@@ -74,7 +74,7 @@ type pathPattern []string
 // parsePathPattern returns the pattern of a path such as "/orders/{id}/pay", and the names of its wildcards, sorted.
 func parsePathPattern(path string) (p pathPattern, wildcards []string, err error) {
 	if !strings.HasPrefix(path, "/") {
-		return nil, nil, fmt.Errorf("the path %q does not begin with a slash", path)
+		return nil, nil, fmt.Errorf("path %q must begin with a slash", path)
 	}
 	if err := syntax.CheckPath(path); err != nil {
 		return nil, nil, err
@@ -86,7 +86,7 @@ func parsePathPattern(path string) (p pathPattern, wildcards []string, err error
 		case ok:
 			wildcards = append(wildcards, name)
 		case strings.ContainsAny(segment, "{}*"):
-			return nil, nil, fmt.Errorf("the path %q has the segment %q: a wildcard must stand for one whole segment, such as {id}", path, segment)
+			return nil, nil, fmt.Errorf("path %q has invalid segment %q; a wildcard must match exactly one whole segment, such as {id}", path, segment)
 		default:
 			p[i] = canonicalPath(segment)
 		}

@@ -47,12 +47,11 @@ func (x *handlerRun) reportedErrPreventsStoring() bool {
 }
 
 var (
-	errCannotRerunHandler = errors.New("idemhttp: the transaction was rolled back, and the router cannot run the handler again")
-	errRecorderBypassed   = errors.New("the handler has written its response around the middleware, so the request is not protected: " +
+	errCannotRerunHandler = errors.New("idemhttp: transaction was rolled back, and the router cannot rerun the handler")
+	errRecorderBypassed   = errors.New("handler's response bypassed the middleware, so the request is not protected; " +
 		"use the adapter for your router, such as idemgin")
-	errEchoWroteNothing = errors.New("the handler has written nothing, and echo.WrapMiddleware hides whether it has failed: " +
-		"use idemecho4 or idemecho5")
-	errFiberAdaptorUnsupported = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware has returned: use idemfiber2 or idemfiber3")
+	errEchoWroteNothing        = errors.New("handler wrote no response, and echo.WrapMiddleware hides whether it failed; use idemecho4 or idemecho5")
+	errFiberAdaptorUnsupported = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware returns; use idemfiber2 or idemfiber3")
 )
 
 // routerWrapper identifies a router's generic wrapper for net/http middlewares, if that wrapper hides something from them.
@@ -116,7 +115,7 @@ func (x *handlerRun) checkEmptyResponse(r *http.Request, statusBefore int) error
 		x.writeRefusal(&x.rec, r, x.misconfiguredRefusal(r, x.key, errEchoWroteNothing))
 		return errEchoWroteNothing
 	case x.routerWrapper == echoWrapper:
-		x.logger.WarnContext(x, "idemhttp: an empty 200 is stored", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
+		x.logger.WarnContext(x, "idemhttp: storing an empty 200 response", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
 	}
 	return nil
 }
@@ -167,7 +166,7 @@ func (x *handlerRun) isUnroutedStatus(r *http.Request, status int) bool {
 	return mark != nil && mark.state.RoutePattern() == ""
 }
 
-var errNotRouted = errors.New("idemhttp: the router has no handler for the request")
+var errNotRouted = errors.New("idemhttp: no route matches the request")
 
 // releaseUnroutedKey releases the key. During a deployment, the retry may reach a process that has the route.
 func (x *handlerRun) releaseUnroutedKey() error {

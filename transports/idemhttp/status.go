@@ -17,12 +17,12 @@ type KeyStatus struct {
 }
 
 var (
-	keyStatusDone    = KeyStatus{"done", "Send the request again with the same key to get its response."}
-	keyStatusExpired = KeyStatus{"done", "The request has run, and its response is no longer kept. Do not send it again."}
-	keyStatusRunning = KeyStatus{"running", "Wait, and send the request again with the same key."}
-	keyStatusUnknown = KeyStatus{"unknown", "The request may have had its effect. Ask the service what happened before you send it with a new key."}
+	keyStatusDone    = KeyStatus{"done", "Resend the request with the same key to receive its response."}
+	keyStatusExpired = KeyStatus{"done", "The request already ran, but its response has expired. Do not resend it."}
+	keyStatusRunning = KeyStatus{"running", "Wait, then resend the request with the same key."}
+	keyStatusUnknown = KeyStatus{"unknown", "The request may have taken effect. Ask the service what happened before you resend it with a new key."}
 	keyStatusNone    = KeyStatus{
-		"none", "There is no response for this key, but the request may have had its effect. If you send it again, use the same key.",
+		"none", "No response is stored for this key, but the request may have taken effect. If you resend it, use the same key.",
 	}
 )
 
@@ -50,10 +50,10 @@ func StatusHandler(op *idem.Operation, route string, opts ...Option) (http.Handl
 	}
 	method, path, ok := strings.Cut(route, " ")
 	if !ok || method == "" {
-		return nil, fmt.Errorf("idemhttp: StatusHandler: the route %q is not a method and a path: write \"POST /payments\"", route)
+		return nil, fmt.Errorf("idemhttp: StatusHandler: invalid route %q; must be a method and a path, such as \"POST /payments\"", route)
 	}
 	if upper := strings.ToUpper(method); upper != method {
-		return nil, fmt.Errorf("idemhttp: StatusHandler: there is no method %q: write %q", method, upper)
+		return nil, fmt.Errorf("idemhttp: StatusHandler: invalid method %q; use %q", method, upper)
 	}
 	p, _, err := parsePathPattern(path)
 	if err != nil {

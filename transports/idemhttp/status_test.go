@@ -122,9 +122,9 @@ func TestWrongRouteOfAStatusHandlerIsRefused(t *testing.T) {
 	t.Parallel()
 	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)
 	for route, want := range map[string]string{
-		"/payments":             `write "POST /payments"`,
-		"POST payments":         "does not begin with a slash",
-		"POST /files/{path...}": "must stand for one whole segment",
+		"/payments":             `such as "POST /payments"`,
+		"POST payments":         "must begin with a slash",
+		"POST /files/{path...}": "must match exactly one whole segment",
 	} {
 		if _, err := idemhttp.StatusHandler(op, route); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got the error %v, want one that says %q", route, err, want)

@@ -57,13 +57,13 @@ func Run(
 	if disabled, _ := client.OptValue(kgo.DisableAutoCommit).(bool); !disabled {
 		return &idem.Error{
 			Reason: idem.ErrConfig,
-			Detail: "idemkafka: the client commits records before they are done: create it with kgo.DisableAutoCommit()",
+			Detail: "idemkafka: auto-commit can commit records before they are handled; create the client with kgo.DisableAutoCommit()",
 		}
 	}
 	if handle == nil || dead == nil {
 		return &idem.Error{
 			Reason: idem.ErrConfig,
-			Detail: "idemkafka: handle or dead is nil: pass one function that handles records, and one that keeps dead letters",
+			Detail: "idemkafka: handle and dead must not be nil; pass one function to handle records and one to store dead letters",
 		}
 	}
 	handlerCtx, end := delivery.Finishing(ctx)
@@ -107,7 +107,7 @@ func (h consumer) handleFetches(ctx context.Context, fetches kgo.Fetches) error 
 // the consumer lost its session in the group. In those cases, it logs err and returns nil.
 func filterFetchError(ctx context.Context, err error) error {
 	if errors.As(err, new(*kgo.ErrDataLoss)) {
-		delivery.Logger(ctx).ErrorContext(ctx, "idemkafka: the broker lost records, and the consumer continues with those that remain", "error", err)
+		delivery.Logger(ctx).ErrorContext(ctx, "idemkafka: broker lost records; continuing with the remaining ones", "error", err)
 		return nil
 	}
 
@@ -116,7 +116,7 @@ func filterFetchError(ctx context.Context, err error) error {
 	if !errors.As(err, &session) || errors.As(err, &refusal) && !refusal.Retriable && !isRebalanceError(err) {
 		return err
 	}
-	delivery.Logger(ctx).WarnContext(ctx, "idemkafka: the consumer has lost its group, and joins it again", "error", err)
+	delivery.Logger(ctx).WarnContext(ctx, "idemkafka: consumer lost its group session; rejoining", "error", err)
 	return nil
 }
 
@@ -159,7 +159,7 @@ func (h consumer) ownsPartition(last *kgo.Record) bool {
 	return h.client.CommittedOffsets()[last.Topic][last.Partition].Offset == last.Offset+1
 }
 
-var errRebalanced = errors.New("idemkafka: the group has rebalanced before the commit")
+var errRebalanced = errors.New("idemkafka: group rebalanced before the commit")
 
 // commit commits the record done, unless the partition was lost. Kafka accepts a commit from every
 // member of the group, so a late commit would rewind the new owner's offset.
@@ -191,7 +191,7 @@ func isRebalanceError(err error) bool {
 // handleUntilDone handles a record until it is done. It returns false if ctx ends or the partition is lost first.
 func (h consumer) handleUntilDone(ctx context.Context, r, last *kgo.Record) bool {
 	name := func() string {
-		return fmt.Sprintf("offset %d in partition %d of the topic %q", r.Offset, r.Partition, r.Topic)
+		return fmt.Sprintf("offset %d in partition %d of topic %q", r.Offset, r.Partition, r.Topic)
 	}
 	handlerCtx := delivery.WithMessage(h.handlerCtx, delivery.Message{Name: name})
 
@@ -208,7 +208,7 @@ func (h consumer) handleUntilDone(ctx context.Context, r, last *kgo.Record) bool
 			if err == nil {
 				return true
 			}
-			delivery.Logger(ctx).ErrorContext(ctx, "idemkafka: a dead letter could not be set aside, so its partition waits", "record", name(), "error", err)
+			delivery.Logger(ctx).ErrorContext(ctx, "idemkafka: failed to store a dead letter, so its partition is blocked", "record", name(), "error", err)
 		}
 		h.client.AllowRebalance() // retries have no limit, and must not block the group
 		wait.Sleep(ctx, cmp.Or(d.Delay, idemqueue.Pause(try)))

@@ -31,17 +31,17 @@ func newConfig(op *idem.Operation, opts []Option) (config, error) {
 	c := config{operations: []*idem.Operation{op}}
 	for _, o := range opts {
 		if o == nil {
-			return c, configError("an option is nil")
+			return c, configError("option must not be nil")
 		}
 		o.apply(&c)
 	}
 	if slices.Contains(c.operations, nil) {
-		return c, configError("an operation is nil; create it with idem.New first")
+		return c, configError("operation must not be nil; create one with idem.New")
 	}
 	return c, nil
 }
 
-var errNoHandler = configError("the handler is nil")
+var errNoHandler = configError("handler must not be nil")
 
 func configError(detail string) error {
 	return &idem.Error{Reason: idem.ErrConfig, Detail: "idemlambda: " + detail}

@@ -24,7 +24,7 @@ type answer struct {
 	failure error // why the tool failed; nil if it succeeded
 }
 
-var errNeedsClientInput = errors.New("the tool asks the client for input")
+var errNeedsClientInput = errors.New("tool asked the client for input")
 
 // newAnswer returns the answer for the return values of a handler. It is the same answer that the
 // SDK would send.
@@ -43,7 +43,7 @@ func newAnswer[Out any](res *mcp.CallToolResult, out Out, err error) answer {
 	}
 	output, err := encodeOutput(out)
 	if err != nil {
-		return errorAnswer("response_omitted", "The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
+		return errorAnswer("response_omitted", "The tool finished its work, but its output could not be encoded. Do not repeat the request.")
 	}
 	return answer{Result: res, Output: output}
 }

@@ -132,7 +132,7 @@ func TestModelIsToldNotToRepeatARequestWhoseAnswerIsLost(t *testing.T) {
 		idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet), idemmcp.WithStatusTool("payment_status")))
 	client := serve(t, server)
 	call(t, client, "pay", request).want(t, false, "1")
-	call(t, client, "pay", request).want(t, true, "This request was carried out before", "Do not send it again. Call payment_status")
+	call(t, client, "pay", request).want(t, true, "This request already ran", "Do not send it again. Call payment_status")
 	testenv.Must(t, op.Forget(t.Context(), "k", idemmcp.KeyOptions("pay", "")...))
 	call(t, client, "pay", request).want(t, false, "2")
 }
@@ -147,7 +147,7 @@ func TestModelIsToldNotToRepeatARequestWhoseOutputCannotBeEncoded(t *testing.T) 
 		}, idemmcp.WithoutPrincipal()))
 	client := serve(t, server)
 	for range 2 {
-		call(t, client, "pay", request).want(t, true, "The tool has done its work, but its output cannot be encoded. Do not repeat the request.")
+		call(t, client, "pay", request).want(t, true, "The tool finished its work, but its output could not be encoded. Do not repeat the request.")
 	}
 	if n := runs.Load(); n != 1 {
 		t.Errorf("the handler has run %d times", n)

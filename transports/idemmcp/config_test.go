@@ -25,22 +25,22 @@ func TestWrongArgumentsAreRefused(t *testing.T) {
 	}
 	var none mcp.ToolHandlerFor[transfer, any]
 	for says, err := range map[string]error{
-		"the server is nil: use mcp.NewServer":            idemmcp.AddTool(nil, pay, op, runs.pay),
-		"the tool has no name":                            idemmcp.AddTool(server, &mcp.Tool{}, op, runs.pay),
-		"the tool has no name: use":                       idemmcp.AddTool(server, nil, op, runs.pay),
-		`the handler of the tool "pay" is nil`:            idemmcp.AddTool(server, pay, op, none),
-		"the operation is nil":                            idemmcp.AddTool(server, pay, nil, runs.pay),
-		"the input must be an object: use a struct":       idemmcp.AddTool(server, pay, op, ofText),
-		"the output schema":                               idemmcp.AddTool(server, pay, op, ofFuncs),
-		"an option must not be nil":                       with(nil),
-		"WithPrincipal: the argument must not be nil":     with(idemmcp.WithPrincipal(nil)),
-		"WithLogger: the argument must not be nil":        with(idemmcp.WithLogger(nil)),
-		"WithStatusTool: the name is blank":               with(idemmcp.WithStatusTool(" ")),
-		"WithKeyArgument: the name is blank":              with(idemmcp.WithKeyArgument("")),
-		`WithKeyArgument: the tool has no argument "id"`:  with(idemmcp.WithKeyArgument("id")),
-		`the argument "amount" contains the key`:          with(idemmcp.WithKeyArgument("amount")),
-		"WithComparedArguments: name an argument":         with(idemmcp.WithComparedArguments()),
-		`WithComparedArguments: the tool has no argument`: with(idemmcp.WithComparedArguments("amont")),
+		"server must not be nil; create one with mcp.NewServer": idemmcp.AddTool(nil, pay, op, runs.pay),
+		"tool must have a name":                                 idemmcp.AddTool(server, &mcp.Tool{}, op, runs.pay),
+		"tool must have a name, as in":                          idemmcp.AddTool(server, nil, op, runs.pay),
+		`tool "pay": handler must not be nil`:                   idemmcp.AddTool(server, pay, op, none),
+		"the operation is nil":                                  idemmcp.AddTool(server, pay, nil, runs.pay),
+		"input must be an object; use a struct":                 idemmcp.AddTool(server, pay, op, ofText),
+		"output schema: ":                                       idemmcp.AddTool(server, pay, op, ofFuncs),
+		"option must not be nil":                                with(nil),
+		"WithPrincipal: argument must not be nil":               with(idemmcp.WithPrincipal(nil)),
+		"WithLogger: argument must not be nil":                  with(idemmcp.WithLogger(nil)),
+		"WithStatusTool: tool name must not be blank":           with(idemmcp.WithStatusTool(" ")),
+		"WithKeyArgument: argument name must not be blank":      with(idemmcp.WithKeyArgument("")),
+		`WithKeyArgument: unknown argument "id"`:                with(idemmcp.WithKeyArgument("id")),
+		`key argument "amount" must be a string`:                with(idemmcp.WithKeyArgument("amount")),
+		"WithComparedArguments: no arguments given":             with(idemmcp.WithComparedArguments()),
+		`WithComparedArguments: unknown argument`:               with(idemmcp.WithComparedArguments("amont")),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -62,7 +62,7 @@ func TestFailureOfATool(t *testing.T) {
 	const (
 		stored  = "run 1"
 		again   = "run 2"
-		unknown = "This request may have taken effect: it was interrupted, and its outcome is unknown. Find out what has happened"
+		unknown = "This request may have taken effect. It was interrupted, and its outcome is unknown. Find out what happened"
 	)
 	for _, row := range []struct {
 		name              string
@@ -124,7 +124,7 @@ func TestErrorOfANestedCallIsExplained(t *testing.T) {
 	for reason, want := range map[error]string{
 		idem.ErrInProgress: "call again in 3 seconds with the same idempotency_key",
 		idem.ErrStore:      "Call again in a few seconds with the same idempotency_key",
-		idem.ErrMismatch:   "The request failed because of a fault in the server.",
+		idem.ErrMismatch:   "The request failed because of an internal server error.",
 	} {
 		server := newServer()
 		testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),
@@ -154,7 +154,7 @@ func TestRefusedCommitIsAFault(t *testing.T) {
 			}
 			return runs.pay(ctx, req, in)
 		}, idemmcp.WithoutPrincipal(), idemmcp.WithLogger(quiet)))
-	call(t, serve(t, server), "pay", request).want(t, true, "The request failed because of a fault in the server.")
+	call(t, serve(t, server), "pay", request).want(t, true, "The request failed because of an internal server error.")
 }
 
 func TestCallRunsOnceItsPreconditionIsMet(t *testing.T) {

@@ -36,11 +36,11 @@ func TestCallWithoutAKeyIsToldWhatToSend(t *testing.T) {
 	client := serve(t, server)
 	for _, key := range []string{``, `,"idempotency_key":""`} {
 		call(t, client, "pay", `{"to":"a","amount":5`+key+`}`).want(t, true,
-			"Nothing was done, because the argument idempotency_key is missing", "Always send this. For each new request, make up a new text")
+			"This call did nothing because the idempotency_key argument is missing", "Always send this. For each new request, make up a new key")
 	}
 	for _, key := range []string{" ", "ä", strings.Repeat("k", 256)} {
 		call(t, client, "pay", `{"to":"a","amount":5,"idempotency_key":"`+key+`"}`).want(t, true,
-			"Nothing was done, because the argument idempotency_key is invalid: the key must be 1 to 255 printable ASCII characters.")
+			"This call did nothing because the idempotency_key argument is invalid: the key must be 1 to 255 printable ASCII characters.")
 	}
 	if n := runs.Load(); n != 0 {
 		t.Errorf("the handler has run %d times", n)
@@ -80,13 +80,13 @@ func TestReusedKeyIsRefused(t *testing.T) {
 	client := serve(t, server)
 	call(t, client, "pay", `{"to":"a","amount":5,"idempotency_key":"k"}`).want(t, false, "1")
 	for _, other := range []string{`{"to":"a","amount":6,"idempotency_key":"k"}`, `{"to":"a","amount":5,"comment":"x","idempotency_key":"k"}`} {
-		call(t, client, "pay", other).want(t, true, "Nothing was done", "Use a new key for a new request.")
+		call(t, client, "pay", other).want(t, true, "This call did nothing", "For a new request, use a new key.")
 	}
 	call(t, client, "pay", `{"comment":"","amount":5.0,"to":"a","idempotency_key":"k"}`).want(t, false, "1")
 
 	call(t, client, "send", `{"to":"a","amount":5,"idempotency_key":"k"}`).want(t, false, "2") // another tool has its own keys
 	call(t, client, "send", `{"to":"a","amount":5,"comment":"x","idempotency_key":"k"}`).want(t, false, "2")
-	call(t, client, "send", `{"to":"b","amount":5,"idempotency_key":"k"}`).want(t, true, "Use a new key for a new request.")
+	call(t, client, "send", `{"to":"b","amount":5,"idempotency_key":"k"}`).want(t, true, "For a new request, use a new key.")
 }
 
 func TestArgumentThatIdentifiesTheRequestCanBeTheKey(t *testing.T) {
@@ -99,7 +99,7 @@ func TestArgumentThatIdentifiesTheRequestCanBeTheKey(t *testing.T) {
 		call(t, client, "pay", `{"to":"a","amount":5}`).want(t, false, "1")
 	}
 	call(t, client, "pay", `{"to":"b","amount":5}`).want(t, false, "2")
-	call(t, client, "pay", `{"amount":5}`).want(t, true, "Nothing was done, because the argument to is missing. It says who gets the money.")
+	call(t, client, "pay", `{"amount":5}`).want(t, true, "This call did nothing because the to argument is missing. It says who gets the money.")
 }
 
 func TestClientsSeeTheKeyAndTheHint(t *testing.T) {
@@ -129,8 +129,8 @@ func TestClientsSeeTheKeyAndTheHint(t *testing.T) {
 
 	list, err := serve(t, server).ListTools(t.Context(), nil)
 	testenv.Must(t, err)
-	const description = "Always send this. For each new request, make up a new text: what the request is for, and ten random letters and digits. " +
-		"To repeat a request, for example after a timeout, send the same text and the same arguments again: it is then carried out only once."
+	const description = "Always send this. For each new request, make up a new key from the request's purpose and ten random letters and digits. " +
+		"To retry a request, for example after a timeout, send the same key and the same arguments so that it runs only once."
 	key := map[string]any{"type": "string", "description": description}
 	order := map[string]any{"type": "string", "description": "the order"}
 	for _, tool := range list.Tools {
@@ -181,6 +181,6 @@ func TestComparedArgumentCanBeAPath(t *testing.T) {
 	}
 	call(t, client, "print", send("f1", "first", "a")).want(t, false, "1")
 	call(t, client, "print", send("f1", "second", "a")).want(t, false, "1")
-	call(t, client, "print", send("f2", "first", "a")).want(t, true, "Use a new key for a new request.")
-	call(t, client, "print", send("f1", "first", "b")).want(t, true, "Use a new key for a new request.")
+	call(t, client, "print", send("f2", "first", "a")).want(t, true, "For a new request, use a new key.")
+	call(t, client, "print", send("f1", "first", "b")).want(t, true, "For a new request, use a new key.")
 }

@@ -14,10 +14,12 @@ import (
 )
 
 var (
-	errNoPrincipal = errors.New("the function passed to WithPrincipal returned no principal")
-	errNoUser      = errors.New("the request has no user, and the operation is strict: " +
-		"use auth.RequireBearerToken with a UserID or WithPrincipal, or WithoutPrincipal if callers may share keys" + handler.PrincipalChangesKeys)
+	errNoPrincipal = errors.New("WithPrincipal function returned an empty principal")
+	errNoUser      = errors.New("request has no user, which idem.New and Strict require; " + noUserHint)
 )
+
+const noUserHint = "use auth.RequireBearerToken with a UserID, or pass WithPrincipal, or WithoutPrincipal if callers may share keys" +
+	handler.PrincipalChangesKeys
 
 // principalOf returns the principal of the call, or "" if all callers share their keys.
 func (p *protectedTool) principalOf(ctx context.Context, req *mcp.CallToolRequest) (string, error) {
@@ -41,9 +43,8 @@ func (p *protectedTool) principalOf(ctx context.Context, req *mcp.CallToolReques
 		return "", errNoUser
 	}
 	p.warnNoUserOnce.Do(func() {
-		p.logger.WarnContext(ctx, "idemmcp: requests over HTTP have no user, so all callers share their keys: a caller who guesses the key "+
-			"of another one gets the answer; use auth.RequireBearerToken with a UserID or WithPrincipal, or WithoutPrincipal if callers may share keys"+
-			handler.PrincipalChangesKeys, "tool", p.name)
+		p.logger.WarnContext(ctx, "idemmcp: HTTP requests have no user, so a caller who guesses another's key receives their result",
+			"tool", p.name, "hint", noUserHint)
 	})
 	return "", nil
 }

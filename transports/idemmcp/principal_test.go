@@ -81,7 +81,7 @@ func TestMissingUserIsLoggedOnce(t *testing.T) {
 		url := serveUsers(t, row.authenticate, append(row.opts, idemmcp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
 		payAs(t, url, "ann").want(t, false, "1")
 		payAs(t, url, "bob").want(t, false, row.bob)
-		if n := strings.Count(log.String(), "requests over HTTP have no user"); n != row.warnings {
+		if n := strings.Count(log.String(), "HTTP requests have no user"); n != row.warnings {
 			t.Errorf("%s: %d warnings, want %d: %s", name, n, row.warnings, log.String())
 		}
 		if n := strings.Count(log.String(), "WithFormerKey"); n != row.warnings {
@@ -94,7 +94,7 @@ func TestUnknownCallerIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{nil, errors.New("idem: no session in sql")} {
 		url := serveUsers(t, false, idemmcp.WithLogger(quiet), idemmcp.WithPrincipal(func(*mcp.CallToolRequest) (string, error) { return "", err }))
-		payAs(t, url, "ann").want(t, true, "Nothing was done, because the server does not know who is calling.")
+		payAs(t, url, "ann").want(t, true, "This call did nothing because the server could not identify the caller.")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestStrictRefusesARequestWithoutAUser(t *testing.T) {
 	for _, kind := range []string{"streamable", "SSE"} {
 		op := operation(t, idem.AtLeastOnce, idem.Strict())
 		var log bytes.Buffer
-		serveOver(t, kind, op, false, idemmcp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))("ann").want(t, true, "Nothing was done")
+		serveOver(t, kind, op, false, idemmcp.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))("ann").want(t, true, "This call did nothing")
 		for _, want := range []string{"WithoutPrincipal", "WithFormerKey"} {
 			if !strings.Contains(log.String(), want) {
 				t.Errorf("%s: the log is %q, want it to name %s", kind, &log, want)

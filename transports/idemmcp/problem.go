@@ -16,15 +16,15 @@ import (
 // The answers in this file tell a model what has happened, and what to do.
 
 func (p *protectedTool) keyMissingAnswer() answer {
-	return errorAnswer("key_missing", fmt.Sprintf("Nothing was done, because the argument %s is missing. %s", p.keyArgument, p.keyDescription))
+	return errorAnswer("key_missing", fmt.Sprintf("This call did nothing because the %s argument is missing. %s", p.keyArgument, p.keyDescription))
 }
 
 func (p *protectedTool) keyInvalidAnswer(err error) answer {
-	return errorAnswer("key_invalid", fmt.Sprintf("Nothing was done, because the argument %s is invalid: %v.", p.keyArgument, err))
+	return errorAnswer("key_invalid", fmt.Sprintf("This call did nothing because the %s argument is invalid: %v.", p.keyArgument, err))
 }
 
 func forbiddenAnswer() answer {
-	return errorAnswer("forbidden", "Nothing was done, because the server does not know who is calling.")
+	return errorAnswer("forbidden", "This call did nothing because the server could not identify the caller.")
 }
 
 // answerForError explains to the model why a call got neither the handler's answer nor a stored one.
@@ -35,8 +35,8 @@ func (p *protectedTool) answerForError(ctx context.Context, key string, err erro
 	}
 	switch {
 	case errors.Is(e.Reason, idem.ErrMismatch):
-		return errorAnswer("key_reused", fmt.Sprintf("Nothing was done, because this %s was used with other arguments. Use a new key for a new request. "+
-			"To repeat the earlier request, send exactly its arguments.", p.keyArgument))
+		return errorAnswer("key_reused", fmt.Sprintf("This call did nothing because its %s was already used with different arguments. "+
+			"For a new request, use a new key. To retry the earlier request, send exactly the same arguments as before.", p.keyArgument))
 	case errors.Is(e.Reason, idem.ErrKeyExpired):
 		return p.cannotReplayAnswer(ctx, key, "key_expired", err)
 	case errors.Is(e.Reason, idem.ErrResultOmitted):
@@ -49,8 +49,8 @@ func (p *protectedTool) answerForError(ctx context.Context, key string, err erro
 
 // cannotReplayAnswer returns the answer for a call that was carried out before, and whose answer cannot be replayed.
 func (p *protectedTool) cannotReplayAnswer(ctx context.Context, key, code string, err error) answer {
-	p.logger.WarnContext(ctx, "idemmcp: the stored answer is not available", "tool", p.name, "key", key, "error", err)
-	return errorAnswer(code, "This request was carried out before, and its answer is no longer available. Do not send it again. "+
+	p.logger.WarnContext(ctx, "idemmcp: stored result is unavailable", "tool", p.name, "key", key, "error", err)
+	return errorAnswer(code, "This request already ran, but its result is no longer available. Do not send it again. "+
 		p.statusAdvice("if you need to know how it ended"))
 }
 
@@ -59,13 +59,13 @@ func (p *protectedTool) cannotReplayAnswer(ctx context.Context, key, code string
 func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *idem.Error) answer {
 	switch {
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
-		return errorAnswer("outcome_unknown", "This request may have taken effect: it was interrupted, and its outcome is unknown. "+
-			p.statusAdvice("before you try again")+" Only if it has had no effect, send it as a new request, with a new key.")
+		return errorAnswer("outcome_unknown", "This request may have taken effect. It was interrupted, and its outcome is unknown. "+
+			p.statusAdvice("before you try again")+" Send it as a new request with a new key only if it had no effect.")
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown), errors.Is(e.Reason, idem.ErrInProgress):
-		return errorAnswer("in_progress", fmt.Sprintf("This request is still being carried out. To get its answer, call again in %d seconds "+
+		return errorAnswer("in_progress", fmt.Sprintf("This request is still in progress. To get its result, call again in %d seconds "+
 			"with the same %s and the same arguments.", ceilSeconds(e.RetryAfter), p.keyArgument))
 	case e.Retryable():
-		p.logger.ErrorContext(ctx, "idemmcp: the request could not be finished; the client was told to retry", "tool", p.name, "key", key, "error", e)
+		p.logger.ErrorContext(ctx, "idemmcp: call did not finish; the client was told to retry", "tool", p.name, "key", key, "error", e)
 		code := "store_unavailable"
 		if errors.Is(e.Reason, idem.ErrLeaseLost) {
 			code = "interrupted"
@@ -87,8 +87,8 @@ func (p *protectedTool) hideInternalError(ctx context.Context, key string, a ans
 
 // serverFaultAnswer returns the answer for a call that failed because of a mistake in the server.
 func (p *protectedTool) serverFaultAnswer(ctx context.Context, key string, err error) answer {
-	p.logger.ErrorContext(ctx, "idemmcp: the request failed because of a fault in the server", "tool", p.name, "key", key, "error", err)
-	return errorAnswer("misconfigured", "The request failed because of a fault in the server. Calling again does not help.")
+	p.logger.ErrorContext(ctx, "idemmcp: call failed with an internal error", "tool", p.name, "key", key, "error", err)
+	return errorAnswer("misconfigured", "The request failed because of an internal server error. Calling again will not help.")
 }
 
 // replayAnswer returns the stored answer, with the mark of a replay.
@@ -97,7 +97,7 @@ func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []b
 		return p.answerForError(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
 	}
 	if err := p.output.check(a.Output); err != nil { // the SDK would respond with a protocol error
-		return p.cannotReplayAnswer(ctx, key, "response_unreadable", fmt.Errorf("the stored output no longer fits the schema of the tool: %w", err))
+		return p.cannotReplayAnswer(ctx, key, "response_unreadable", fmt.Errorf("stored output no longer matches the tool's output schema: %w", err))
 	}
 	if a.Result != nil {
 		if a.Result.Meta == nil {
@@ -111,7 +111,7 @@ func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []b
 // statusAdvice tells the model how to find out what has happened.
 func (p *protectedTool) statusAdvice(when string) string {
 	if p.statusTool == "" {
-		return "Find out what has happened " + when + "."
+		return "Find out what happened " + when + "."
 	}
 	return "Call " + p.statusTool + " " + when + "."
 }

@@ -44,7 +44,7 @@ func TestConcurrentDuplicateIsToldToCallAgain(t *testing.T) {
 			first := make(chan toolAnswer, 1)
 			go func() { first <- call(t, client, "pay", request) }()
 			call(t, client, "started", `{}`)
-			call(t, client, "pay", request).want(t, true, "still being carried out", "call again in ", " seconds with the same idempotency_key")
+			call(t, client, "pay", request).want(t, true, "still in progress", "call again in ", " seconds with the same idempotency_key")
 			call(t, client, "finish", `{}`)
 			answer := <-first
 			answer.want(t, false, "receipt for k-1")
@@ -69,7 +69,7 @@ func TestRetryAfterTheServerWasKilled(t *testing.T) {
 			contains string
 		}{
 			idem.AtLeastOnce: {"[k-1 k-1]", false, "receipt for k-1"},
-			idem.AtMostOnce:  {"[k-1]", true, "This request may have taken effect: it was interrupted, and its outcome is unknown. Call payment_status"},
+			idem.AtMostOnce:  {"[k-1]", true, "This request may have taken effect. It was interrupted, and its outcome is unknown. Call payment_status"},
 			idem.ExactlyOnce: {"[k-1]", false, "receipt for k-1"},
 		} {
 			t.Run(fmt.Sprintf("%s/%v", transport, g), func(t *testing.T) {

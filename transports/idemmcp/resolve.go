@@ -39,7 +39,7 @@ func adaptOutcome[Out any](value any, failure error) (any, error) {
 
 	want := outcome.BaseType(reflect.TypeFor[Out]())
 	if want.Kind() != reflect.Interface && want != outcome.BaseType(reflect.TypeOf(value)) {
-		return nil, fmt.Errorf("the result is a %T, but the tool returns a %v", value, want)
+		return nil, fmt.Errorf("invalid result type %T; the tool returns %v", value, want)
 	}
 	if _, err := json.Marshal(value); err != nil {
 		return nil, err

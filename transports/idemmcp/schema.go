@@ -17,8 +17,8 @@ const schemaTypeObject = "object"
 
 // keyDescription tells a model how to use a key. It contains no example, because models copy
 // examples. It does not ask for a UUID, because models make up the same UUIDs again.
-const keyDescription = "Always send this. For each new request, make up a new text: what the request is for, and ten random letters and digits. " +
-	"To repeat a request, for example after a timeout, send the same text and the same arguments again: it is then carried out only once."
+const keyDescription = "Always send this. For each new request, make up a new key from the request's purpose and ten random letters and digits. " +
+	"To retry a request, for example after a timeout, send the same key and the same arguments so that it runs only once."
 
 // toolWithKeyArgument returns the tool as clients see it, and the description of the argument that contains
 // the key.
@@ -27,7 +27,7 @@ func toolWithKeyArgument[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Too
 	listed = &copied
 	input, err := schemaOf(tool.InputSchema, reflect.TypeFor[In]())
 	if err != nil {
-		return nil, "", fmt.Errorf("the input schema: %w", err)
+		return nil, "", fmt.Errorf("input schema: %w", err)
 	}
 	key, err := c.addKeyArgument(input)
 	if err != nil {
@@ -36,7 +36,7 @@ func toolWithKeyArgument[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Too
 	listed.InputSchema = input
 	if tool.OutputSchema == nil && reflect.TypeFor[Out]() != reflect.TypeFor[any]() {
 		if listed.OutputSchema, err = schemaOf(nil, reflect.TypeFor[Out]()); err != nil {
-			return nil, "", fmt.Errorf("the output schema: %w", err)
+			return nil, "", fmt.Errorf("output schema: %w", err)
 		}
 	}
 	listed.Annotations = new(mcp.ToolAnnotations)
@@ -74,21 +74,21 @@ func schemaOf(schema any, t reflect.Type) (*jsonschema.Schema, error) {
 // missing required argument would not tell the model what to send.
 func (c *config) addKeyArgument(input *jsonschema.Schema) (key *jsonschema.Schema, err error) {
 	if input == nil || input.Type != schemaTypeObject {
-		return nil, errors.New("the input must be an object: use a struct or a map")
+		return nil, errors.New("input must be an object; use a struct or a map")
 	}
 	for _, name := range c.comparedArguments {
 		if !hasArgument(input, name) {
-			return nil, fmt.Errorf("WithComparedArguments: the tool has no argument %q", name)
+			return nil, fmt.Errorf("WithComparedArguments: unknown argument %q", name)
 		}
 	}
 	key = input.Properties[c.keyArgument]
 	switch {
 	case key == nil && c.keyArgument != DefaultKeyArgument:
-		return nil, fmt.Errorf("WithKeyArgument: the tool has no argument %q: add a field to its input, or leave the option out", c.keyArgument)
+		return nil, fmt.Errorf("WithKeyArgument: unknown argument %q; add it to the tool's input, or remove the option", c.keyArgument)
 	case key == nil:
 		key = &jsonschema.Schema{Type: "string"}
 	case key.Type != "string":
-		return nil, fmt.Errorf("the argument %q contains the key, so it must be a text", c.keyArgument)
+		return nil, fmt.Errorf("key argument %q must be a string", c.keyArgument)
 	}
 	if key.Description == "" {
 		key.Description = keyDescription

@@ -45,7 +45,7 @@ func (m *deferredAckMessage) rejected(error) bool { return m.terminated.Load() }
 func (m *deferredAckMessage) describe() string {
 	meta, err := m.Metadata()
 	if err != nil {
-		return fmt.Sprintf("a message with the subject %q", m.Subject())
+		return fmt.Sprintf("message with subject %q", m.Subject())
 	}
-	return fmt.Sprintf("message %d of the stream %q", meta.Sequence.Stream, meta.Stream)
+	return fmt.Sprintf("message %d of stream %q", meta.Sequence.Stream, meta.Stream)
 }

@@ -31,17 +31,20 @@ func Run(
 	ctx context.Context, consumer jetstream.Consumer, workers int, handle func(context.Context, jetstream.Msg) idemqueue.Decision,
 ) error {
 	if workers < 1 {
-		return &idem.Error{Reason: idem.ErrConfig, Detail: fmt.Sprintf("idemnats: Run was called with %d workers: use at least 1", workers)}
+		return &idem.Error{Reason: idem.ErrConfig, Detail: fmt.Sprintf("idemnats: invalid worker count %d; must be at least 1", workers)}
 	}
 	config := consumer.CachedInfo().Config
 	if config.AckPolicy != jetstream.AckExplicitPolicy {
 		return &idem.Error{
 			Reason: idem.ErrConfig,
-			Detail: "idemnats: the consumer acknowledges messages before they are done: create it with jetstream.AckExplicitPolicy",
+			Detail: "idemnats: consumer's AckPolicy can acknowledge messages before they are handled; use jetstream.AckExplicitPolicy",
 		}
 	}
 	if pullExpiry(config) < time.Second {
-		return &idem.Error{Reason: idem.ErrConfig, Detail: "idemnats: the consumer's MaxRequestExpires is too short for the client: use at least 1s"}
+		return &idem.Error{
+			Reason: idem.ErrConfig,
+			Detail: fmt.Sprintf("idemnats: invalid consumer MaxRequestExpires %v; must be at least 1s", config.MaxRequestExpires),
+		}
 	}
 	if config.MaxDeliver > 0 {
 		ctx = delivery.WithKeeping(ctx, delivery.ForStoreAndKey)
@@ -145,8 +148,8 @@ func (r *workerPool) checkConsumerExists(ctx context.Context) error {
 	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
 		return fmt.Errorf("%w: %w", jetstream.ErrConsumerDeleted, err)
 	}
-	delivery.Logger(ctx).WarnContext(ctx, "idemnats: a request for messages had no answer and is repeated; check the server, and the consumer's "+
-		"MaxWaiting and MaxRequestExpires", "consumer", r.config.Name, "error", err)
+	delivery.Logger(ctx).WarnContext(ctx, "idemnats: no response to a pull request; retrying", "consumer", r.config.Name, "error", err,
+		"hint", "check the server and the consumer's MaxWaiting and MaxRequestExpires")
 	return nil
 }
 

@@ -30,9 +30,9 @@ func BatchHandler[M any](
 	order, ordered, opts := takeOption[orderOption[M]](opts)
 	switch {
 	case key == nil:
-		return nil, configError("the key function is nil: use idem.KeyOf, or write one")
+		return nil, configError("key function must not be nil; use idem.KeyOf or your own function")
 	case ordered && order.group == nil:
-		return nil, configError("the function passed to WithOrder is nil: pass one that returns the group of a message")
+		return nil, configError("WithOrder function must not be nil; pass one that returns a message's group")
 	case !ordered:
 		order.group = func(M) string { return "" }
 	}
@@ -129,5 +129,5 @@ func decideBlockedMessage(earlier Decision) Decision {
 type behindError struct{ earlier error }
 
 func (e behindError) Error() string {
-	return fmt.Sprintf("idemqueue: the message waits for an earlier one of its group: %v", e.earlier)
+	return fmt.Sprintf("idemqueue: message is blocked by an earlier one in its group: %v", e.earlier)
 }

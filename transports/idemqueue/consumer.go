@@ -29,12 +29,12 @@ func newConsumer[M, Out any](
 	op *idem.Operation, name string, key idem.KeyFunc[M], fn func(context.Context, M) (Out, error), actionIfResultOmitted Action, opts []idem.WrapOption,
 ) (*consumer[M, Out], error) {
 	if slices.ContainsFunc(opts, isOrderOption) {
-		return nil, configError("WithOrder is for BatchHandler, and its function must take the same type of message")
+		return nil, configError("WithOrder works only with BatchHandler, and its function must take the handler's message type")
 	}
 	_, optionalKey, opts := takeOption[optionalKeyOption](opts)
 	failures, limited, opts := takeOption[maxFailuresOption](opts)
 	if limited && failures.n < 1 {
-		return nil, configError(fmt.Sprintf("WithMaxFailures(%d): pass at least 1, or leave the option out for no limit", failures.n))
+		return nil, configError(fmt.Sprintf("invalid WithMaxFailures(%d); must be at least 1, or remove the option for no limit", failures.n))
 	}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {

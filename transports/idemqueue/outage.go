@@ -33,7 +33,7 @@ func retryDuringOutage(ctx context.Context, logger *slog.Logger, try func() (out
 		err := try()
 		if errors.Is(err, idem.ErrStore) && Pause(n) == maxBackoff && !warned {
 			warned = true
-			logger.WarnContext(ctx, "idemqueue: the store does not answer; the consumer keeps the message and tries again", "error", err)
+			logger.WarnContext(ctx, "idemqueue: store is unavailable; holding the message and retrying", "error", err)
 		}
 		if err == nil || !deadlineAllowsPause(ctx, Pause(n)) || !wait.Sleep(ctx, Pause(n)) {
 			return

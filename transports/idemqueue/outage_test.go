@@ -64,7 +64,7 @@ func TestLongOutageIsLoggedOnceForEachMessage(t *testing.T) { //nolint:parallelt
 		c := consume(t, outage.Of(stores.Memory(t), 1000), idem.AtLeastOnce)
 		c.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 	})
-	if n := strings.Count(log.String(), "the store does not answer"); n != 1 {
+	if n := strings.Count(log.String(), "store is unavailable; holding the message"); n != 1 {
 		t.Errorf("the log mentions the outage %d times, want once: %s", n, log.String())
 	}
 }

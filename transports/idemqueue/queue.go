@@ -129,4 +129,4 @@ func Processor[M, Out any](
 	return c.handle, nil
 }
 
-var errNoHandler = configError("the handler is nil")
+var errNoHandler = configError("handler must not be nil")

@@ -274,16 +274,16 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{
-		"the handler is nil":                 testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
-		"idemqueue: the handler is nil":      testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
-		"handler is nil":                     testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
-		"unsupported type":                   testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
-		"the name is blank":                  testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn)),
-		"name is blank":                      testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn)),
-		"the operation is nil":               testenv.ErrorOf(idemqueue.Handler(nil, "charge", keyOf, fn)),
-		"idemqueue: the key function is nil": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", nil, fn)),
-		"operation is nil":                   testenv.ErrorOf(idemqueue.BatchHandler(nil, "charge", keyOf, fn)),
-		"use KeyOf":                          testenv.ErrorOf(idemqueue.Handler(op, "charge", nil, fn)),
+		": handler must not be nil":               testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
+		"idemqueue: handler must not be nil":      testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
+		"handler must not be nil":                 testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
+		"unsupported type":                        testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
+		"the name is blank":                       testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn)),
+		"name is blank":                           testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn)),
+		"the operation is nil":                    testenv.ErrorOf(idemqueue.Handler(nil, "charge", keyOf, fn)),
+		"idemqueue: key function must not be nil": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", nil, fn)),
+		"operation is nil":                        testenv.ErrorOf(idemqueue.BatchHandler(nil, "charge", keyOf, fn)),
+		"use KeyOf":                               testenv.ErrorOf(idemqueue.Handler(op, "charge", nil, fn)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -25,7 +25,7 @@ func Handle(ctx context.Context, m amqp.Delivery, handle func(context.Context, a
 
 	handling, end := delivery.FinishingMessage(ctx)
 	defer end()
-	name := func() string { return fmt.Sprintf("the message %q with the routing key %q", m.MessageId, m.RoutingKey) }
+	name := func() string { return fmt.Sprintf("message %q with routing key %q", m.MessageId, m.RoutingKey) }
 	about := delivery.Message{Name: name, Content: m.Body, Nacked: own.nacked, Rejected: own.rejected}
 	d := handle(delivery.WithMessage(handling, about), given)
 

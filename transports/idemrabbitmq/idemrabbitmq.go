@@ -57,7 +57,7 @@ func Header(name string) idem.KeyFunc[amqp.Delivery] {
 			}
 			return "", nil // as in idem.KeyOf, 0 is an ID that was never set
 		default:
-			return "", fmt.Errorf("the header %q has the type %T: send the key as a string, bytes, or an integer", name, value)
+			return "", fmt.Errorf("header %q has unsupported type %T; send the key as a string, bytes, or an integer", name, value)
 		}
 	}
 }

@@ -68,7 +68,7 @@ func keyFromJSONField(data []byte, name string) (key string, err error) {
 		err = json.Unmarshal(members[name], &key)
 		return key, err
 	case strings.Trim(value, "-0123456789") != "":
-		return "", fmt.Errorf("the field %q is %s: a key must be a string or an integer", name, value)
+		return "", fmt.Errorf("key field %q is %s; must be a string or an integer", name, value)
 	}
 	return value, nil
 }
@@ -87,7 +87,7 @@ type work struct {
 // key) and the scope "job".
 func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ...idem.WrapOption) (rivertype.WorkerMiddleware, error) {
 	if key == nil {
-		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemriver: the key function is nil: use Metadata or Arg"}
+		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemriver: key function must not be nil; use Metadata or Arg"}
 	}
 	handle, err := idemqueue.Handler(op, "job",
 		func(w work) (string, error) {
@@ -103,7 +103,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*rivertype.JobRow], opts ..
 	}
 	return river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, inner func(context.Context) error) error {
 		ctx = delivery.WithMessage(delivery.WithKeeping(ctx, delivery.Never), delivery.Message{
-			Name:      func() string { return fmt.Sprintf("job %d of the kind %q", job.ID, job.Kind) },
+			Name:      func() string { return fmt.Sprintf("job %d of kind %q", job.ID, job.Kind) },
 			Rejected:  isCancelError,
 			Postponed: isSnoozeError,
 		})

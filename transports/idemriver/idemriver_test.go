@@ -131,9 +131,9 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": testenv.ErrorOf(idemriver.Middleware(op, nil)),
-		"the operation is nil":    testenv.ErrorOf(idemriver.Middleware(nil, idemriver.Arg("id"))),
-		"was the unit":            testenv.ErrorOf(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
+		"key function must not be nil": testenv.ErrorOf(idemriver.Middleware(op, nil)),
+		"the operation is nil":         testenv.ErrorOf(idemriver.Middleware(nil, idemriver.Arg("id"))),
+		"was the unit":                 testenv.ErrorOf(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

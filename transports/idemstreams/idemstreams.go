@@ -73,7 +73,7 @@ type Consumer struct {
 // (see [idemqueue.StopWithin]). Entries that were read but not started stay pending.
 func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) idemqueue.Decision) error {
 	if c.Dead == "" {
-		return errors.New("idemstreams: Consumer.Dead is empty: name the stream for entries that nobody can handle, such as \"orders.dead\"")
+		return errors.New("idemstreams: Consumer.Dead must not be empty; set it to a dead-letter stream, such as \"orders.dead\"")
 	}
 	if c.Idle == 0 {
 		c.Idle = DefaultIdle
@@ -84,7 +84,7 @@ func (c Consumer) Run(ctx context.Context, handle func(context.Context, Entry) i
 	handlerCtx, end := delivery.Finishing(ctx)
 	defer end()
 	decide := func(e Entry) idemqueue.Decision {
-		name := func() string { return fmt.Sprintf("entry %s of the stream %q", e.ID, c.Stream) }
+		name := func() string { return fmt.Sprintf("entry %s of stream %q", e.ID, c.Stream) }
 		return handle(delivery.WithMessage(handlerCtx, delivery.Message{Name: name}), e)
 	}
 	return c.consume(ctx, decide)
@@ -173,8 +173,8 @@ func (c Consumer) parseAutoclaimReply(ctx context.Context, answer []rueidis.Redi
 		trimmed, err = c.ackTrimmedEntries(ctx)
 	}
 	if len(trimmed) > 0 {
-		delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged; trim the stream less",
-			"stream", c.Stream, "ids", trimmed)
+		delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: entries were deleted before they were acknowledged",
+			"stream", c.Stream, "ids", trimmed, "hint", "trim the stream less aggressively")
 	}
 	return entries, err
 }
@@ -234,12 +234,12 @@ func (c Consumer) applyDecision(ctx context.Context, e Entry, d idemqueue.Decisi
 		}
 		err := c.Client.Do(ctx, add.Build()).Error()
 		if isOutOfMemory(err) { // continue, so that the stream can be consumed and trimmed
-			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: the server is full, so a dead letter stays pending",
+			delivery.Logger(ctx).ErrorContext(ctx, "idemstreams: server is out of memory, so a dead letter remains pending",
 				"stream", c.Stream, "id", e.ID, "error", d.Err)
 			return nil
 		}
 		if err != nil {
-			return errors.Join(errors.New("idemstreams: the dead letter could not be moved to the stream "+c.Dead), err)
+			return errors.Join(fmt.Errorf("idemstreams: failed to move a dead letter to stream %q", c.Dead), err)
 		}
 	case idemqueue.Ack:
 	}

@@ -59,7 +59,7 @@ type produced struct {
 // to finish (see [idemqueue.StopWithin]).
 func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...idem.WrapOption) (message.HandlerMiddleware, error) {
 	if key == nil {
-		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemwatermill: the key function is nil: use Metadata"}
+		return nil, &idem.Error{Reason: idem.ErrConfig, Detail: "idemwatermill: key function must not be nil; use Metadata"}
 	}
 	process, err := idemqueue.Processor(op, "handler",
 		func(d delivery) (string, error) { return d.key(key) },
@@ -73,7 +73,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 			r := &handlerRun{consumed: m, originalCtx: m.Context(), handler: h, transactional: op.Guarantee() == idem.ExactlyOnce}
 			ctx, end := deliveries.FinishingMessage(m.Context())
 			defer end()
-			name := func() string { return fmt.Sprintf("the message %q", m.UUID) }
+			name := func() string { return fmt.Sprintf("message %q", m.UUID) }
 			about := deliveries.Message{Name: name, Content: m.Payload, Rejected: r.rejected}
 			out, d := process(deliveries.WithMessage(ctx, about), delivery{m, r.handle})
 			r.forwardAckOrNack()
@@ -95,7 +95,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	name := message.HandlerNameFromCtx(d.Context())
 	if name == "" {
-		return "", errors.New("the handler has no name: add it to a message.Router, and keep its name, because it is stored")
+		return "", errors.New("handler has no name; add it to a message.Router under a stable name, because the name is stored")
 	}
 	key, err := of(d.Message)
 	if key == "" || err != nil {

@@ -224,9 +224,9 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	for says, err := range map[string]error{
-		"the key function is nil": testenv.ErrorOf(idemwatermill.Middleware(op, nil)),
-		"the operation is nil":    testenv.ErrorOf(idemwatermill.Middleware(nil, idemwatermill.UUID)),
-		"was the unit":            testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
+		"key function must not be nil": testenv.ErrorOf(idemwatermill.Middleware(op, nil)),
+		"the operation is nil":         testenv.ErrorOf(idemwatermill.Middleware(nil, idemwatermill.UUID)),
+		"was the unit":                 testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/transports/internal/lend"
 )
 
-var errNacked = errors.New("idemwatermill: the handler has called Nack")
+var errNacked = errors.New("idemwatermill: handler called Nack")
 
 // handlerRun records what a handler does with its message, beyond what is stored.
 type handlerRun struct {
@@ -25,7 +25,7 @@ type handlerRun struct {
 	ackedDespiteError bool // the handler has failed, and has acknowledged the message nevertheless
 }
 
-// handle calls the handler with the context of the run. It returns an error if the handler has called Nack.
+// handle calls the handler with the context of the run. It returns an error if handler called Nack.
 func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	m := r.consumed
 	if r.transactional { // an Ack before a commit that fails would lose the message

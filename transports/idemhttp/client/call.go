@@ -68,9 +68,9 @@ func (c *retryableRequest) copyBody() error {
 
 // errRetryableResponse signals that a response should be retried after the usual backoff. It is never returned
 // to the caller.
-var errRetryableResponse = errors.New("a retry may get another response")
+var errRetryableResponse = errors.New("retryable response")
 
-// sendOnce sends the request once. If a retry may get another response, it returns the response
+// sendOnce sends the request once. If retryable response, it returns the response
 // together with an error.
 func (c *retryableRequest) sendOnce() (*http.Response, error) {
 	c.closeLastResponse()

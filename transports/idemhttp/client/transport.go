@@ -2,7 +2,6 @@ package idemclient
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -105,13 +104,13 @@ func (t *Transport) requestKey(r *http.Request) (string, error) {
 	case 1:
 		return lines[0], nil
 	default:
-		return "", errors.New("the request has two keys: set only one")
+		return "", fmt.Errorf("request has %d %s headers; set only one", len(lines), t.keyHeader)
 	}
 	if key, ok := r.Context().Value(idempotencyKeyContextKey{}).(string); ok {
 		printable := func(c byte) bool { return c >= ' ' && c <= '~' }
 		if len(key) > maxKeyLength || strings.TrimSpace(key) == "" ||
 			slices.ContainsFunc([]byte(key), func(c byte) bool { return !printable(c) }) {
-			return "", fmt.Errorf("the key %.64q is invalid: use 1 to %d printable ASCII characters", key, maxKeyLength)
+			return "", fmt.Errorf("invalid key %.64q; must be 1 to %d printable ASCII characters", key, maxKeyLength)
 		}
 		return key, nil
 	}

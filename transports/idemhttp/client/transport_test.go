@@ -367,14 +367,14 @@ func TestReusedKeyAndEmptyResponseAreReturnedAtOnce(t *testing.T) {
 func TestWrongOptionsAreRefused(t *testing.T) {
 	t.Parallel()
 	for want, o := range map[string]idemclient.Option{
-		"an option must not be nil":   nil,
-		"WithMaxTries(0)":             idemclient.WithMaxTries(0),
-		"30*time.Second, not 30":      idemclient.WithMaxElapsedTime(30),
-		"WithMaxRetryAfter(0s)":       idemclient.WithMaxRetryAfter(0),
-		"the longest wait is shorter": idemclient.WithBackOff(time.Second, time.Millisecond),
-		"WithBackOff(1ns)":            idemclient.WithBackOff(1, 2),
-		"WithMaxBody(-1)":             idemclient.WithMaxBody(-1),
-		"a header needs a name":       idemclient.WithHeaderNames("", "x"),
+		"option must not be nil":           nil,
+		"WithMaxTries(0)":                  idemclient.WithMaxTries(0),
+		"30*time.Second, not 30":           idemclient.WithMaxElapsedTime(30),
+		"WithMaxRetryAfter(0s)":            idemclient.WithMaxRetryAfter(0),
+		"longest wait must not be shorter": idemclient.WithBackOff(time.Second, time.Millisecond),
+		"WithBackOff(1ns)":                 idemclient.WithBackOff(1, 2),
+		"WithMaxBody(-1)":                  idemclient.WithMaxBody(-1),
+		"header names must not be empty":   idemclient.WithHeaderNames("", "x"),
 	} {
 		if _, err := idemclient.NewTransport(nil, o); err == nil || !strings.HasPrefix(err.Error(), "idemclient: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want one that says %q", err, want)

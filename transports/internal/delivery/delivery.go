@@ -44,8 +44,8 @@ func KeepingOf[M any](ctx context.Context, message M) Keeping {
 
 // The failures of a handler that has told the broker what to do, and has returned nil.
 var (
-	ErrNacked   = idem.Transient(errors.New("the handler has asked for another delivery"))
-	ErrRejected = idem.Transient(errors.New("the handler has rejected the message"))
+	ErrNacked   = idem.Transient(errors.New("handler requested redelivery"))
+	ErrRejected = idem.Transient(errors.New("handler rejected the message"))
 )
 
 // Message is what only the adapter knows about a message. Each function may be nil. err is the error of the handler.

@@ -35,7 +35,7 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stop))
 	unwatch := context.AfterFunc(stop, func() {
 		if wait.Sleep(ctx, limit) {
-			cancel(fmt.Errorf("the handler has not finished within %v after its consumer was stopped: %w", limit, context.Canceled))
+			cancel(fmt.Errorf("handler did not finish within %v after the consumer was stopped: %w", limit, context.Canceled))
 		}
 	})
 	return context.WithValue(ctx, consumerContextKey{}, stop), func() {

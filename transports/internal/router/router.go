@@ -34,7 +34,7 @@ func WithPrincipal[C any](principal func(C) (string, error)) idemhttp.Option {
 	return idemhttp.WithPrincipal(func(r *http.Request) (string, error) {
 		c, ok := Context[C](r)
 		if !ok {
-			return "", errors.New("the request has not passed the adapter: use Middleware of the package whose WithPrincipal you use")
+			return "", errors.New("request did not pass through the router adapter; use Middleware and WithPrincipal from the same package")
 		}
 		name, err := principal(c)
 		return strings.Clone(name), err // Fiber reuses the memory of its strings

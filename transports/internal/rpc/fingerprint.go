@@ -16,7 +16,7 @@ import (
 func (i *Interceptor[Req, Res]) fingerprint(ctx context.Context, m method, req Req) ([]idem.ExecuteOption, error) {
 	message, ok := i.protocol.Message(req).(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is not a message", i.protocol.Message(req))
+		return nil, fmt.Errorf("%T is not a protobuf message", i.protocol.Message(req))
 	}
 	types := fmt.Sprintf("%s\x00%s\x00", message.ProtoReflect().Descriptor().FullName(), m.responseType)
 

@@ -58,7 +58,7 @@ func New[Req, Res any](
 		return nil, ConfigError(pkg, err)
 	}
 	if len(operations) == 0 {
-		return nil, ConfigError(pkg, errors.New("no method is protected: map each method to its operation"))
+		return nil, ConfigError(pkg, errors.New("no methods to protect; map at least one method to an operation"))
 	}
 	i := &Interceptor[Req, Res]{Config: c, publicPackage: pkg, protocol: p, methods: map[string]method{}}
 	for name, op := range operations {
@@ -80,8 +80,8 @@ func New[Req, Res any](
 		return nil, ConfigError(pkg, err)
 	}
 	if c.Principal == nil && !c.SharedKeys {
-		c.Logger.Warn(pkg + ": no principal is configured, so all clients share their keys: a client that guesses the key of another one " +
-			"gets its answer; use WithPrincipal, or WithoutPrincipal if clients may share keys" + handler.PrincipalChangesKeys)
+		c.Logger.Warn(pkg+": no principal is configured, so a caller who guesses another's key receives their response",
+			"hint", "pass WithPrincipal, or WithoutPrincipal if callers may share keys"+handler.PrincipalChangesKeys)
 	}
 	return i, nil
 }
@@ -95,13 +95,12 @@ func (c *Config[Req]) newMethod(name string, op *idem.Operation) (method, error)
 	}
 	switch {
 	case op == nil:
-		return m, errors.New("the operation is nil: build one with idem.New or idem.NewOperation")
+		return m, errors.New("operation must not be nil; create one with idem.New")
 	case !found:
-		return m, errors.New("there is no such method: write /package.Service/Method, as in the generated constant, and import the " +
-			"generated package (with gRPC, WithServices describes a service that has no proto file)")
+		return m, errors.New("unknown method; import the generated package and use its /package.Service/Method constant, " +
+			"or pass WithServices for a gRPC service without a proto file")
 	case streams:
-		return m, errors.New("this method streams: there is no single request to compare and no single response to store; protect " +
-			"only unary methods, or run the effects of this method with idem.Execute")
+		return m, errors.New("streaming methods are not supported; protect only unary methods, or call idem.Execute inside the handler")
 	}
 	var err error
 	m.operation, err = handler.Prepare[Response](op)
@@ -130,10 +129,10 @@ func (i *Interceptor[Req, Res]) applyScopeOptions() error {
 		for _, name := range s.Methods {
 			m, protected := i.methods[name]
 			if !protected {
-				return fmt.Errorf("WithScope(%q): %s is not protected: name only methods that have an operation", s.Name, name)
+				return fmt.Errorf("WithScope(%q): %s is not protected; list only methods that have an operation", s.Name, name)
 			}
 			if other, twice := given[name]; twice {
-				return fmt.Errorf("WithScope(%q): %s is in the scope %q already: name it once", s.Name, name, other)
+				return fmt.Errorf("WithScope(%q): %s is already in scope %q; list each method only once", s.Name, name, other)
 			}
 			given[name], m.scope = s.Name, s.Name
 			i.methods[name] = m
@@ -142,7 +141,7 @@ func (i *Interceptor[Req, Res]) applyScopeOptions() error {
 	operations := map[string]*idem.Operation{}
 	for name, m := range i.methods {
 		if other := operations[m.scope]; other != nil && !sameAliasAndDriver(other, m.operation) {
-			return fmt.Errorf("WithScope(%q): %s has another operation than the other methods: methods that share keys need the same operation",
+			return fmt.Errorf("WithScope(%q): %s uses a different operation; methods that share a scope must use the same one",
 				m.scope, name)
 		}
 		operations[m.scope] = m.operation

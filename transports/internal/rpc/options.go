@@ -49,7 +49,7 @@ func newConfig[Req any](opts []Option[Req]) (Config[Req], error) {
 	return c, nil
 }
 
-var errNilOption = errors.New("an option must not be nil")
+var errNilOption = errors.New("option must not be nil")
 
 // Option configures an interceptor for servers.
 type Option[Req any] interface{ apply(c *Config[Req]) error }
@@ -63,7 +63,7 @@ func (f optionFunc[Req]) apply(c *Config[Req]) error { return f(c) }
 func NewOption[Req any](name string, isNil bool, set func(*Config[Req])) Option[Req] {
 	return optionFunc[Req](func(c *Config[Req]) error {
 		if isNil {
-			return fmt.Errorf("%s: the argument must not be nil", name)
+			return fmt.Errorf("%s: argument must not be nil", name)
 		}
 		set(c)
 		return nil
@@ -75,9 +75,9 @@ func WithScope[Req any](name string, methods []string) Option[Req] {
 	return optionFunc[Req](func(c *Config[Req]) error {
 		switch {
 		case strings.TrimSpace(name) == "":
-			return fmt.Errorf("WithScope(%q): the name is blank: write one that lasts, such as \"charges\"", name)
+			return fmt.Errorf("WithScope(%q): name must not be blank; choose a stable name, such as \"charges\"", name)
 		case len(methods) == 0:
-			return fmt.Errorf("WithScope(%q): no method is named: list the methods whose keys are in this scope", name)
+			return fmt.Errorf("WithScope(%q): no methods given; list the methods that share this scope", name)
 		}
 		c.Scopes = append(c.Scopes, Scope{name, methods})
 		return nil
@@ -110,17 +110,17 @@ func (o keyMetadataNameOption[Req]) keyEntry() (string, error) {
 	lower := strings.ToLower(o.name)
 	switch {
 	case strings.TrimSpace(o.name) == "":
-		problem = "the name is blank"
+		problem = "name must not be blank"
 	case strings.Trim(lower, "abcdefghijklmnopqrstuvwxyz0123456789-_.") != "":
-		problem = "a name consists of letters, digits, '-', '_' and '.'"
+		problem = "name may contain only letters, digits, '-', '_', and '.'"
 	case strings.HasSuffix(lower, "-bin"):
-		problem = "names that end with -bin are for binary values"
+		problem = "the -bin suffix is reserved for binary values"
 	case isReservedHeader(lower):
-		problem = "the protocol reserves this name"
+		problem = "name is reserved by the protocol"
 	default:
 		return o.name, nil
 	}
-	return "", fmt.Errorf("%s(%q): %s: write a name such as \"payment-key\"", o.optionName, o.name, problem)
+	return "", fmt.Errorf("%s(%q): %s; use a name such as \"payment-key\"", o.optionName, o.name, problem)
 }
 
 // isReservedHeader reports whether gRPC, Connect or HTTP uses a header with this name.

@@ -49,32 +49,32 @@ type statusSpec struct {
 
 // statusSpecs contains the status for each reason. The order matters: specForError returns the first match.
 var statusSpecs = []statusSpec{
-	{KeyInvalid, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the idempotency key is invalid", ""},
-	{KeyMissing, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "the call needs an idempotency key", ""},
+	{KeyInvalid, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "invalid idempotency key", ""},
+	{KeyMissing, code.Code_INVALID_ARGUMENT, idem.ErrInvalidKey, false, "missing idempotency key", ""},
 	{Forbidden, code.Code_PERMISSION_DENIED, nil, false, "the call is not allowed", ""},
 	{
 		InProgress, code.Code_ABORTED, idem.ErrInProgress, false,
-		"a call with this idempotency key is in progress", "another operation that this call needs is in progress",
+		"a call with this idempotency key is in progress", "an operation that this call depends on is in progress",
 	},
 	{
 		OutcomeUnknown, code.Code_FAILED_PRECONDITION, idem.ErrOutcomeUnknown, true,
-		"the outcome of the call with this idempotency key is unknown", "the outcome of another operation that this call needs is unknown",
+		"the call may have taken effect, but its outcome is unknown", "an operation that this call depends on has an unknown outcome",
 	},
 	{
 		OutcomePending, code.Code_ABORTED, idem.ErrOutcomeUnknown, false,
-		"the outcome of the call with this idempotency key is not known yet",
-		"the outcome of another operation that this call needs is not known yet",
+		"the call may have taken effect, but its outcome is not known yet",
+		"the outcome of an operation that this call depends on is not known yet",
 	},
-	{KeyReused, code.Code_FAILED_PRECONDITION, idem.ErrMismatch, false, "the idempotency key was used for another request", ""},
-	{KeyExpired, code.Code_ALREADY_EXISTS, idem.ErrKeyExpired, false, "the answer to this idempotency key is no longer kept", ""},
-	{ResponseOmitted, code.Code_ALREADY_EXISTS, idem.ErrResultOmitted, false, "the answer to this idempotency key was not kept", ""},
+	{KeyReused, code.Code_FAILED_PRECONDITION, idem.ErrMismatch, false, "the idempotency key was already used for a different request", ""},
+	{KeyExpired, code.Code_ALREADY_EXISTS, idem.ErrKeyExpired, false, "the call already ran, but its response has expired", ""},
+	{ResponseOmitted, code.Code_ALREADY_EXISTS, idem.ErrResultOmitted, false, "the call already ran, but its response was not stored", ""},
 	{StoreUnavailable, code.Code_UNAVAILABLE, idem.ErrStore, false, "the idempotency store is unavailable", nestedUnavailableText},
 	{Interrupted, code.Code_UNAVAILABLE, idem.ErrLeaseLost, false, "the call was interrupted", nestedUnavailableText},
-	{ResponseUnreadable, code.Code_INTERNAL, idem.ErrUnreadable, false, "the answer to this idempotency key cannot be read", ""},
+	{ResponseUnreadable, code.Code_INTERNAL, idem.ErrUnreadable, false, "the stored response for this idempotency key could not be read", ""},
 	{Misconfigured, code.Code_INTERNAL, idem.ErrConfig, false, "the server is misconfigured", ""},
 }
 
-const nestedUnavailableText = "another operation that this call needs is unavailable"
+const nestedUnavailableText = "an operation that this call depends on is unavailable"
 
 // specForReason returns the first entry of statusSpecs with the reason, or an empty one.
 func specForReason(r Reason) statusSpec {
@@ -100,7 +100,7 @@ func specForError(e *idem.Error) statusSpec {
 func newStatus(r Reason, detail string) *statuspb.Status {
 	p := specForReason(r)
 	if detail != "" {
-		p.text += ": " + detail
+		p.text += "; " + detail
 	}
 	return p.status(0, nil)
 }

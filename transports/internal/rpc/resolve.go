@@ -88,7 +88,7 @@ func (types responseTypes) toMessage(value any) (proto.Message, error) {
 	case json.RawMessage:
 		t, err := protoregistry.GlobalTypes.FindMessageByName(types[0])
 		if err != nil || len(types) > 1 {
-			return nil, fmt.Errorf("JSON does not say which of the types %q it is: pass the message to Operation.Correct", types)
+			return nil, fmt.Errorf("cannot tell which of the types %q the JSON represents; pass the protobuf message to Operation.Correct", types)
 		}
 		m := t.New().Interface()
 		return m, protojson.Unmarshal(v, m)
@@ -98,10 +98,10 @@ func (types responseTypes) toMessage(value any) (proto.Message, error) {
 
 	m, ok := value.(proto.Message)
 	if !ok || !m.ProtoReflect().IsValid() {
-		return nil, fmt.Errorf("the result is a %T: pass a pointer to the message that the handler returns", value)
+		return nil, fmt.Errorf("invalid result of type %T; must be a non-nil pointer to the handler's response message", value)
 	}
 	if name := m.ProtoReflect().Descriptor().FullName(); !slices.Contains(types, name) && !slices.Contains(types, "") {
-		return nil, fmt.Errorf("the result is a %s, but the handler returns %s", name, types)
+		return nil, fmt.Errorf("invalid result type %s; the handler returns %s", name, types)
 	}
 	return m, nil
 }

@@ -32,7 +32,7 @@ func (i *Interceptor[Req, Res]) toHandlerResult(res Res, err error) handlerResul
 		if m, ok := i.protocol.Message(res).(proto.Message); ok && m.ProtoReflect().IsValid() {
 			return handlerResult[Res]{response: res, message: m}
 		}
-		return i.statusResult(code.Code_INTERNAL, fmt.Sprintf("the handler returned %T, which is not a message", i.protocol.Message(res)))
+		return i.statusResult(code.Code_INTERNAL, fmt.Sprintf("handler returned %T; must be a non-nil protobuf message", i.protocol.Message(res)))
 	}
 	s := i.protocol.Status(err)
 	nested := ReasonOf(s) // set if a call that the handler made to another server had no result
@@ -111,7 +111,7 @@ func (r Response) decode() (proto.Message, *statuspb.Status, error) {
 	}
 	t, err := protoregistry.GlobalTypes.FindMessageByName(protoreflect.FullName(r.Type))
 	if err != nil {
-		return nil, nil, fmt.Errorf("the stored message is a %q, which this program does not know: %w", r.Type, err)
+		return nil, nil, fmt.Errorf("stored response has unknown message type %q: %w", r.Type, err)
 	}
 	m := t.New().Interface()
 	return m, nil, proto.Unmarshal(r.Message, m)
