@@ -61,9 +61,9 @@ func (e *Effect) checkOrder(ctx context.Context) {
 		return
 	}
 
-	remedy := "Call the effect only when " + missing + " has succeeded, and not in a deferred function."
+	remedy := "Call the effect only after " + missing + " succeeds, and not from a deferred function."
 	if ctx.Value(driver.TransactionKey{}) != nil {
-		remedy = "The transaction is still open. Use idem.Later for what must not be lost, and idem.AfterCommit for what may."
+		remedy = "The transaction is still open. Use idem.Later if the effect must not be lost, or idem.AfterCommit if it may be."
 	}
 	w.addProblem(problem{e.name + " happened before " + missing, remedy})
 }
@@ -84,15 +84,15 @@ func (w *world) checkDependentEffects() {
 			continue
 		}
 
-		remedy := "Store it in the transaction with idem.Later, or make the function idem.Resumable. If it may be lost, declare it Optional."
+		remedy := "Enqueue the effect in the transaction with idem.Later, or use idem.Resumable. If losing it is acceptable, declare it Optional."
 		switch {
 		case w.laterJobScheduled && len(w.processes[0].resumedOperations) == 0:
-			remedy = "Only Resume finishes a job of idem.Later after a crash or a failure: run it in your service, and call Process.Resume."
+			remedy = "After a crash or failure, only Resume finishes an idem.Later job. Run Resume in your service, and call Process.Resume in this test."
 		case w.laterJobScheduled:
-			remedy = "If a job handler of idem.Later has this effect, let it return the effect's error, so that it is tried again. " +
-				"Otherwise store the effect with idem.Later. If it may be lost, declare it Optional."
+			remedy = "If an idem.Later job has this effect, return the effect's error from its handler so that the job is retried. " +
+				"Otherwise, enqueue the effect with idem.Later. If losing it is acceptable, declare it Optional."
 		}
-		w.addProblem(problem{e.name + " is lost", remedy})
+		w.addProblem(problem{e.name + " was lost", remedy})
 	}
 }
 
@@ -129,7 +129,7 @@ func (s *processStore) Schedule(ctx context.Context, claim driver.ClaimParams) (
 
 	p.world.update(func() {
 		p.world.laterJobScheduled = true
-		p.logKeyf(claim.Key, "stores the call%s in the transaction", stepOrJobLabel(claim.Key))
+		p.logKeyf(claim.Key, "enqueues a run%s in the transaction", stepOrJobLabel(claim.Key))
 	})
 	return scheduler.Schedule(context.WithoutCancel(ctx), claim)
 }

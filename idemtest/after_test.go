@@ -30,7 +30,7 @@ func TestEffectAfterAFailureNeedsMayRemain(t *testing.T) {
 				return "", idem.Permanent(errRefused)
 			})
 		}, WantFailure())
-		if strings.Contains(got, "failed for good, but receipt has happened") != want {
+		if strings.Contains(got, "failed permanently, but receipt happened") != want {
 			t.Errorf("got %q; want a finding: %v", got, want)
 		}
 	}
@@ -44,7 +44,7 @@ func TestMessageThatIsRetriedForEverIsFound(t *testing.T) {
 			p.Must(err)
 			return Message(handle, "order-7")
 		}, WantFailure())
-		if strings.Contains(got, "retried for ever") != want {
+		if strings.Contains(got, "retried forever") != want {
 			t.Errorf("got %q; want a finding: %v", got, want)
 		}
 	}
@@ -73,7 +73,7 @@ func TestErrorThatAFunctionOfLaterSwallowsIsNamed(t *testing.T) {
 		p.Resume(events)
 		return booking(p, func(ctx context.Context) error { return announce(ctx, "order-7") })
 	})
-	if report := got["outage before publish"]; !strings.Contains(report, "let it return the effect's error") {
+	if report := got["outage before publish"]; !strings.Contains(report, "return the effect's error from its handler") {
 		t.Errorf("got %q, want the advice to return the error", report)
 	}
 }

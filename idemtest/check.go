@@ -17,12 +17,12 @@ func (p *Process) timeoutProblem() problem {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
 
-	remedy := "Look for a lock that a frozen process still holds. Create mutexes in the function that builds the service."
+	remedy := "Look for a lock that a frozen process still holds, and create mutexes inside the build function."
 	if len(p.pointCounts) == 0 {
-		remedy = "It has not reached the store of its process. Does a server or an operation of an earlier process handle it? " +
-			"Create them anew in the function that builds the service. " + remedy
+		remedy = "The call never reached its process's store, so a server or operation from an earlier process may be handling it. " +
+			"Create both inside the build function. " + remedy
 	}
-	return problem{"the call has not returned within a minute", remedy}
+	return problem{"the call did not return within a minute", remedy}
 }
 
 func (w *world) addProblem(p problem) {
@@ -39,11 +39,11 @@ func (w *world) checkBaselineRun(a response) {
 	switch {
 	case len(w.problems) > 0:
 	case a.status != statusSucceeded && !w.wantFailure:
-		w.addProblem(problem{"the call fails with " + quoteIfControlChars(a.text), "If it is meant to fail, pass idemtest.WantFailure."})
+		w.addProblem(problem{"the call failed with " + quoteIfControlChars(a.text), "If you expect it to fail, pass idemtest.WantFailure."})
 	case a.status == statusSucceeded && w.wantFailure:
-		w.addProblem(problem{"the call succeeds", "Leave out idemtest.WantFailure."})
+		w.addProblem(problem{"the call succeeded", "If you expect it to succeed, remove idemtest.WantFailure."})
 	case !w.anyKeyClaimed:
-		w.addProblem(problem{"the call has claimed no key", "Create the operation on Process.Store, and return an empty store from WithStore."})
+		w.addProblem(problem{"the call did not claim a key", "Create the operation on Process.Store. If you use WithStore, return an empty store."})
 	}
 }
 
@@ -59,7 +59,8 @@ func (w *world) checkResponse(p *Process, a response) {
 	if w.firstResult != "" && a.text != w.firstResult && !w.isErrorOfSecondFault(p, a) {
 		w.addProblem(problem{
 			"a replay differs from the first result",
-			"Compute the whole result inside the function, keep it in fields that the codec stores, and fingerprint only what a retry repeats.",
+			"Compute the whole result inside the function, keep it in fields that the codec stores, " +
+				"and fingerprint only values that stay the same on a retry.",
 		})
 	}
 	if a.status != statusSucceeded {
@@ -73,8 +74,8 @@ func (w *world) checkResponse(p *Process, a response) {
 		case w.countOccurrences(e.name) > 0:
 			w.addProblem(problem{
 				"the call succeeded, but " + e.name + " was undone",
-				"Undo only after a failure that is registered with idem.Replayable or idem.ReplayableSentinel. " +
-					"After any other, the retry takes the effect for done.",
+				"Undo an effect only after an error that is registered with idem.Replayable or idem.ReplayableSentinel. " +
+					"After any other error, the retry assumes that the effect still stands.",
 			})
 		default:
 			w.addProblem(problem{"the call succeeded without " + e.name, w.remedyForMissing()})
@@ -92,28 +93,30 @@ func (w *world) isErrorOfSecondFault(p *Process, a response) bool {
 func (w *world) remedyForMissing() string {
 	const remedy = "Call the effect inside the function, wait for it, and return its error. ErrInProgress and ErrOutcomeUnknown are not successes."
 	if w.stepReplayed {
-		return "Does the name of a step mean the same in each run? Name it by the ID of its item, never by a position. " + remedy
+		return "Check that each step name means the same thing in every run. Name a step after its item's ID, never its position. " + remedy
 	}
 	return remedy
 }
 
-const writeInTransactionRemedy = "Write in the transaction of the call: pass on the context that the function got, and use idemsql.Tx or idempgx.Tx."
+const writeInTransactionRemedy = "Write in the call's transaction by passing the function's context to idemsql.Tx or idempgx.Tx."
 
 func (w *world) remedyForRepeated(e *Effect) string {
 	switch {
 	case e.transactional && w.usedTransaction:
 		return writeInTransactionRemedy
 	case e.keyed:
-		return "Send the same key in each run: use Attempt.StepKey, and take the key of the call from the request."
+		return "Send the provider the same key on every run. Use Attempt.StepKey, and take the call's own key from the request."
 	case e.prerequisites != nil:
-		return "What follows a commit can run again. Send Attempt.StepKey to a service that recognises it, or declare the effect with MayRepeat."
+		return "Work that follows a commit can run again. Send Attempt.StepKey to a service that deduplicates by key, " +
+			"or declare the effect MayRepeat if repeating it is harmless."
 	case w.usedTransaction:
-		return "A rollback does not undo a call of another service. Make it with idem.Later, and send Attempt.StepKey to a service that recognises it."
+		return "A rollback does not undo a request to another service. Make the request in an idem.Later job, " +
+			"and send Attempt.StepKey to a service that deduplicates by key."
 	case w.schedule.first.fault == Pause || w.schedule.second.fault == Pause:
-		return "Only the other service can refuse the late request of a paused process: send it Attempt.StepKey or Attempt.Fence."
+		return "Only the other service can reject a late request from a paused process, so send it Attempt.StepKey or Attempt.Fence."
 	}
-	return "A function or step runs again if it ends between its effect and its record. " +
-		"Send Attempt.StepKey to a service that recognises it, or use AtMostOnce and repeat nothing yourself."
+	return "A function or step runs again if it is interrupted after its effect but before its outcome is stored. " +
+		"Send Attempt.StepKey to a service that deduplicates by key, or use AtMostOnce and don't retry the effect yourself."
 }
 
 // checkFinalState checks the effects and the last response at the end of a schedule. effectsBeforeRetry is the number of effects
@@ -124,22 +127,22 @@ func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	}
 	if last.status == statusRetry && w.isBrokerDelivery {
 		w.addProblem(problem{
-			fmt.Sprintf("the message is retried for ever: %d deliveries have not ended it", maxRetries+1),
-			"Return idem.Permanent for a failure that no retry mends, and let the function continue after what an earlier run has done.",
+			fmt.Sprintf("the message is retried forever: it was still unfinished after %d deliveries", maxRetries+1),
+			"Return idem.Permanent for a failure that a retry cannot fix, and make the function continue where an earlier run left off.",
 		})
 		return
 	}
 	if last.status == statusRetry && !w.wantFailure {
 		w.addProblem(problem{
-			fmt.Sprintf("the key is stuck: %d retries have not ended the call", maxRetries),
-			"Let the function continue after what an earlier run has done, and fingerprint only what a retry repeats. " +
-				"If your client gets a stored failure from a server, let it return an *idem.ReplayedError.",
+			fmt.Sprintf("the key is stuck: the call was still unfinished after %d retries", maxRetries),
+			"Make the function continue where an earlier run left off, and fingerprint only values that stay the same on a retry. " +
+				"If your client receives a stored failure from a server, have it return an *idem.ReplayedError.",
 		})
 		return
 	}
 	onlyLater := w.laterJobScheduled && !w.resumableInputStored // Resume can finish only the jobs, not the call that stored them
 	if w.schedule.resumeBeforeRetry && !onlyLater && effectsBeforeRetry > 0 && len(w.occurrences) > effectsBeforeRetry {
-		w.addProblem(problem{"Resume has not finished the call", "Put what the function needs into its input, or save it with idem.WithResumeValues."})
+		w.addProblem(problem{"Resume did not finish the call", "Put everything the function needs in its input, or save it with idem.WithResumeValues."})
 	}
 
 	w.checkFallbackPath()
@@ -151,7 +154,10 @@ func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	for _, e := range w.declaredEffects() {
 		end.Effects[e.name] = w.countOccurrences(e.name)
 		if w.countNotUndone(e) < 0 {
-			w.addProblem(problem{e.name + " was undone more often than it happened", "Undo only what has happened, and send Attempt.StepKey."})
+			w.addProblem(problem{
+				e.name + " was undone more often than it happened",
+				"Undo an effect only if it happened, and send Attempt.StepKey with the request that undoes it.",
+			})
 		}
 	}
 	if !end.Succeeded && !end.Unknown {
@@ -172,9 +178,9 @@ func (w *world) leftoverEffectProblems() (problems []problem) {
 	for _, e := range w.declaredEffects() {
 		if w.countNotUndone(e) > 0 && !e.mayRemain && e.undoes == "" {
 			problems = append(problems, problem{
-				"the call failed for good, but " + e.name + " has happened",
-				"Return transient errors as they are, or wrap them with %w; in an HTTP handler, use idemhttp.HandlerFunc. " +
-					"Before a permanent failure, undo the effect, or declare it with MayRemain.",
+				"the call failed permanently, but " + e.name + " happened and was not undone",
+				"Return transient errors unchanged or wrapped with %w (in an HTTP handler, use idemhttp.HandlerFunc). " +
+					"Undo the effect before returning a permanent error, or declare it MayRemain.",
 			})
 		}
 	}
@@ -183,7 +189,7 @@ func (w *world) leftoverEffectProblems() (problems []problem) {
 
 func (w *world) remedyForFailedUserCheck() string {
 	if w.usedTransaction {
-		return "Has a write survived its rollback? " + writeInTransactionRemedy
+		return "Check whether a write survived a rollback. " + writeInTransactionRemedy
 	}
 	return ""
 }

@@ -59,8 +59,8 @@ func (w *world) checkFallbackPath() {
 	returned := slices.ContainsFunc(w.stepOutcomes, func(end stepOutcome) bool { return end.process > 1 && end.step == d.failedStep && end.completed })
 	if returned && w.countNonRepeatable() > d.baselineEffectCount {
 		w.addProblem(problem{
-			"the retry took another path than the first run, and both paths had their effects",
-			"Go on to another step only after a failure that is registered with idem.Replayable or idem.ReplayableSentinel. Return all other errors.",
+			"the retry took a different path than the first run, and both paths took effect",
+			"Fall back to another step only after an error that is registered with idem.Replayable or idem.ReplayableSentinel. Return all other errors.",
 		})
 	}
 }

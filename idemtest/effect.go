@@ -60,7 +60,7 @@ func (p *Process) Effect(name string, opts ...EffectOption) *Effect {
 	e := &Effect{process: p, name: name}
 	for _, apply := range opts {
 		if apply == nil {
-			p.Must(errors.New("an option of an effect must not be nil"))
+			p.Must(errors.New("effect option must not be nil"))
 			continue
 		}
 		apply(e)
@@ -128,7 +128,7 @@ func (e *Effect) recordOccurrence(ctx context.Context, key string) (string, erro
 		tx.MarkUsed()
 	}
 	if id := e.occurrenceID(key); e.keyed && key != "" && id != "" {
-		p.logf("%s: the key is recognised", e.name)
+		p.logf("%s is deduplicated by its key", e.name)
 		return id, nil
 	}
 

@@ -153,7 +153,7 @@ func TestRowOutsideTheTransactionIsFound(t *testing.T) {
 		if !slices.Equal(slices.Sorted(maps.Keys(got)), want) {
 			t.Errorf("faulty: %v: got %v, want %q", faulty, got, want)
 		}
-		if report := got["crash before commit"]; faulty && !strings.Contains(report, "Write in the transaction") {
+		if report := got["crash before commit"]; faulty && !strings.Contains(report, "Write in the call's transaction") {
 			t.Errorf("got the report %q, want one with a remedy", report)
 		}
 	}
@@ -166,7 +166,7 @@ func TestDeadProcessRunsNoDeferredFunction(t *testing.T) { //nolint:tparallel //
 
 func TestCallThatTestsNothingIsRefused(t *testing.T) {
 	t.Parallel()
-	for want, result := range map[string]error{"has claimed no key": nil, "the call fails with": errors.New("no such customer")} {
+	for want, result := range map[string]error{"did not claim a key": nil, "the call failed with": errors.New("no such customer")} {
 		c, err := newConfig(func(*Process) Call { return Do(func(context.Context) error { return result }) }, nil)
 		testenv.Must(t, err)
 		if got := c.runSchedule(t, faultSchedule{}).failureReport(); !strings.Contains(got, want) {

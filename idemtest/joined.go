@@ -57,7 +57,7 @@ func (w *world) isCommitted(call *callInUserTx) bool {
 	defer cancel()
 	res, err := inspector.Inspect(ctx, driver.InspectParams{Key: call.claim.Key})
 	if err != nil {
-		w.addProblem(problem{description: "the record of a joined call cannot be read: " + err.Error()})
+		w.addProblem(problem{description: "cannot read a joined call's record: " + err.Error()})
 	}
 	return res.Found && res.Record.Fence == call.fence
 }

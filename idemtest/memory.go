@@ -51,7 +51,7 @@ func deleteRecordParams(p *driver.ClaimParams, granted *driver.ClaimResult) driv
 func (m memoryStore) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	log, ok := ctx.Value(driver.TransactionKey{}).(*undoLog)
 	if !ok {
-		return driver.ClaimResult{}, fmt.Errorf("%w: the transaction belongs to another store: pass that one to idemtest.WithStore", driver.ErrInvalid)
+		return driver.ClaimResult{}, fmt.Errorf("%w: transaction belongs to a different store; pass that store to idemtest.WithStore", driver.ErrInvalid)
 	}
 	res, err := m.Claim(ctx, p)
 	if err != nil || res.Decision != driver.DecisionClaimed {

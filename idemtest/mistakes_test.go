@@ -128,7 +128,7 @@ var mistakes = map[string]mistake{
 			return "booked", errors.Join(ofFlight, ofHotel)
 		})
 	}},
-	"timeout turned into text": {"timeout after charge", "failed for good, but charge", func(p *Process, faulty bool) Call {
+	"timeout turned into text": {"timeout after charge", "failed permanently, but charge", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", Keyed())
 		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
 			id, err := send(ctx, charge)
@@ -199,7 +199,7 @@ var mistakes = map[string]mistake{
 			return returned, err
 		})
 	}},
-	"HTTP 400 for a timeout": {"timeout after charge", "failed for good, but charge", func(p *Process, faulty bool) Call {
+	"HTTP 400 for a timeout": {"timeout after charge", "failed permanently, but charge", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", Keyed())
 		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
 		p.Must(err)
@@ -236,7 +236,7 @@ var mistakes = map[string]mistake{
 		}
 		return Message(handle, "order-7")
 	}},
-	"fallback after any failure": {"outage before first", "the retry took another path", func(p *Process, faulty bool) Call {
+	"fallback after any failure": {"outage before first", "the retry took a different path", func(p *Process, faulty bool) Call {
 		first, second := p.Effect("first", Keyed(), Optional()), p.Effect("second", Keyed(), Optional())
 		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
 			id, err := idem.Step(ctx, "first", func(ctx context.Context) (string, error) {
@@ -252,7 +252,7 @@ var mistakes = map[string]mistake{
 			return id, err
 		}, idem.ReplayableSentinel("refused", errRefused), idem.WithWait(hangTimeout))
 	}},
-	"steps named by position": {"crash after record of step item 0", "never by a position", func(p *Process, faulty bool) Call {
+	"steps named by position": {"crash after record of step item 0", "never its position", func(p *Process, faulty bool) Call {
 		invoices := []*Effect{p.Effect("pay a", Keyed()), p.Effect("pay b", Keyed())}
 		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
 			run, _ := idem.FromContext(ctx)
@@ -280,7 +280,7 @@ var mistakes = map[string]mistake{
 			return announce(ctx, "order-7")
 		})
 	}},
-	"event that a crash loses": {"crash after commit", "publish is lost", func(p *Process, faulty bool) Call {
+	"event that a crash loses": {"crash after commit", "publish was lost", func(p *Process, faulty bool) Call {
 		publish, drop := p.Effect("publish", After(), MayRepeat()), p.Effect("drop", After(), Optional())
 		announce := later(p, publish)
 		return booking(p, func(ctx context.Context) error {
@@ -290,7 +290,7 @@ var mistakes = map[string]mistake{
 			return errors.Join(announce(ctx, "order-7"), idem.AfterCommit(ctx, func(ctx context.Context) { _, _ = drop.Do(ctx, "") }))
 		})
 	}},
-	"booking that needs the client": {"crash after charge and abandon", "book is lost", func(p *Process, faulty bool) Call {
+	"booking that needs the client": {"crash after charge and abandon", "book was lost", func(p *Process, faulty bool) Call {
 		charge, book := p.Effect("charge", Keyed()), p.Effect("book", After("charge"), Transactional())
 		payments, bookings := p.Operation("payments", idem.AtLeastOnce, idem.WithWait(hangTimeout)), p.Operation("bookings", idem.ExactlyOnce)
 		var opts []idem.WrapOption
@@ -320,7 +320,7 @@ var mistakes = map[string]mistake{
 			return id, err
 		}, idem.WithWait(hangTimeout))
 	}},
-	"resumed function needs its caller": {"crash after charge and resume", "Resume has not finished", func(p *Process, faulty bool) Call {
+	"resumed function needs its caller": {"crash after charge and resume", "Resume did not finish", func(p *Process, faulty bool) Call {
 		type sessionKey struct{}
 		op := p.Operation("payments", idem.AtLeastOnce)
 		charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", Keyed())

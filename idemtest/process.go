@@ -64,13 +64,13 @@ func (p *Process) Resume(op *idem.Operation) { p.resumedOperations = append(p.re
 // own goroutines.
 func (p *Process) Must(err error) {
 	if err != nil {
-		p.world.addProblem(problem{description: "the service cannot be built: " + err.Error()})
+		p.world.addProblem(problem{description: "cannot build or run the service: " + err.Error()})
 		runtime.Goexit()
 	}
 }
 
 // errProcessDead wraps ErrInvalid, so that the engine does not retry in the background.
-var errProcessDead = fmt.Errorf("idemtest: the process is dead: %w", driver.ErrInvalid)
+var errProcessDead = fmt.Errorf("idemtest: simulated process has stopped: %w", driver.ErrInvalid)
 
 // waitUntilRunnable blocks while the process is suspended, and until the end of the schedule if it is dead. The caller holds the
 // mutex of the world.

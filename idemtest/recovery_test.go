@@ -34,7 +34,7 @@ func TestCallIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
 	s := faultSchedule{first: faultInjection{Crash, "after charge"}, resumeBeforeRetry: true, second: faultInjection{Crash, "before claim"}}
 
 	wantVerdict(t, m.as(false), s, "")
-	wantVerdict(t, m.as(true), s, "Resume has not finished the call")
+	wantVerdict(t, m.as(true), s, "Resume did not finish the call")
 }
 
 func TestJobIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
@@ -55,7 +55,7 @@ func TestJobIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
 	}
 
 	wantVerdict(t, mistakes["event before the commit"].as(false), s, "")
-	wantVerdict(t, onlyInFirstAttempt, s, "publish is lost")
+	wantVerdict(t, onlyInFirstAttempt, s, "publish was lost")
 }
 
 func TestCallThatWaitsForItsCallerIsNotResumed(t *testing.T) {

@@ -34,7 +34,7 @@ func (s simulation) Begin(ctx context.Context) (end func()) {
 // Notify implements [engine.Simulation].
 func (s simulation) Notify(n engine.Notice) {
 	if n.Kind == engine.NoticeTransaction {
-		s.process.world.addProblem(problem{"idem reports a misused transaction", "It says: " + n.Err.Error()})
+		s.process.world.addProblem(problem{"idem reported a misused transaction", "Details: " + n.Err.Error()})
 	}
 }
 
@@ -64,8 +64,8 @@ func (p *Process) awaitDisconnect() {
 func (p *Process) checkCallIsSimulated(ctx context.Context) {
 	if engine.SimulationOf(ctx) == nil {
 		p.world.addProblem(problem{
-			"a call has escaped the simulation: a wrapper hides Process.Store from its operation",
-			"Create the operation on Process.Store itself, and pass your wrapper to WithStore. Or give the wrapper a method Unwrap; see driver.As.",
+			"a call escaped the simulation: a wrapper hides Process.Store from its operation",
+			"Create the operation directly on Process.Store and pass your wrapper to WithStore, or give the wrapper an Unwrap method (see driver.As).",
 		})
 	}
 }
@@ -83,8 +83,8 @@ func (e *Effect) checkClaimWasSimulated(ctx context.Context) {
 	w.update(func() { seen = w.seenFences[run.Fence] })
 	if !seen {
 		w.addProblem(problem{
-			"a call has escaped the simulation: " + e.name + " is an effect of an operation on another store",
-			"Create every operation with Process.Operation or on Process.Store, also those of idem.Later. Pass your own store to WithStore.",
+			"a call escaped the simulation: " + e.name + " was called by an operation on another store",
+			"Create every operation with Process.Operation or on Process.Store, including those for idem.Later. To use your own store, pass WithStore.",
 		})
 	}
 }

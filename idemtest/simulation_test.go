@@ -29,7 +29,7 @@ func (o opaque) Capabilities() driver.Capabilities {
 
 func TestCallBehindAnOpaqueWrapperNeedsTheContextOfTheTest(t *testing.T) {
 	t.Parallel()
-	for ownContext, want := range map[bool]string{false: "", true: "a call has escaped the simulation: a wrapper hides Process.Store from its operation"} {
+	for ownContext, want := range map[bool]string{false: "", true: "a call escaped the simulation: a wrapper hides Process.Store from its operation"} {
 		got := plainReport(t, func(p *Process) Call {
 			op, err := idem.NewOperation("payments", opaque{p.Store()}, idem.AtLeastOnce)
 			p.Must(err)
@@ -56,7 +56,7 @@ func TestEffectOfAnOperationOnAnotherStoreFailsTheTest(t *testing.T) {
 			return idem.Execute(ctx, "order-7", func(ctx context.Context) (string, error) { return send(ctx, publish) }, idem.On(events))
 		})
 	})
-	if !strings.Contains(got, "publish is an effect of an operation on another store") {
+	if !strings.Contains(got, "publish was called by an operation on another store") {
 		t.Errorf("got %q, want that the call has escaped", got)
 	}
 }
@@ -82,7 +82,7 @@ func TestCancelReachesAHandlerBehindAServerAtItsPoint(t *testing.T) {
 		})
 		return HTTP(behindAServer(handler), httptest.NewRequest(http.MethodPost, "/", http.NoBody))
 	})
-	if len(got) != 1 || !strings.Contains(got["cancel after charge"], "failed for good, but charge") {
+	if len(got) != 1 || !strings.Contains(got["cancel after charge"], "failed permanently, but charge") {
 		t.Errorf("got %v, want a finding only for the cancellation after the charge", got)
 	}
 }

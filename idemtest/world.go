@@ -145,7 +145,7 @@ func (w *world) sendCall(p *Process) response {
 	if a.status != statusSucceeded && p.lastClaimFoundUnknown {
 		a.status = statusUnknown
 	}
-	w.update(func() { p.logf("answers %s", truncateForLog(a.text)) })
+	w.update(func() { p.logf("returns %s", truncateForLog(a.text)) })
 	w.checkResponse(p, a)
 	return a
 }
@@ -170,13 +170,13 @@ func (w *world) runProcess(p *Process, work func(context.Context, Call) response
 		defer close(answers)
 		defer func() {
 			if value := recover(); value != nil {
-				w.addProblem(problem{description: fmt.Sprintf("the call panics: %v\n%s", value, debug.Stack())})
+				w.addProblem(problem{description: fmt.Sprintf("the call panicked: %v\n%s", value, debug.Stack())})
 			}
 		}()
 
 		call := w.build(p)
 		if call.send == nil {
-			p.Must(errors.New("return the result of Func, Do, HTTP or Message"))
+			p.Must(errors.New("build function must return the result of Func, Do, HTTP, or Message"))
 		}
 		w.update(func() { w.isBrokerDelivery = call.isBrokerDelivery })
 		answers <- work(ctx, call)
