@@ -54,16 +54,16 @@ func capabilitiesAreComplete(s *suite) {
 	}
 	known := driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce)
 	if c.Guarantees == 0 || c.Guarantees&^known != 0 {
-		s.Errorf("Guarantees are %b, want at least one of %b", c.Guarantees, known)
+		s.Errorf("Guarantees is the bit set %b, want a nonempty subset of %b", c.Guarantees, known)
 	}
 	if c.ClockPrecision <= 0 || c.ClockPrecision >= time.Second {
 		s.Errorf("ClockPrecision is %v, want more than 0 and less than a second", c.ClockPrecision)
 	}
 	if c.MaxClockSkew < 0 || c.MaxClockSkew >= driver.FenceMemory || c.MaxClockSkew > 0 && !c.ApplicationClock {
-		s.Errorf("MaxClockSkew is %v, want 0, or less than FenceMemory together with ApplicationClock", c.MaxClockSkew)
+		s.Errorf("MaxClockSkew is %v, want 0, or less than FenceMemory if ApplicationClock is set", c.MaxClockSkew)
 	}
 	if c.MaxOutcome < 0 {
-		s.Errorf("MaxOutcome is %d", c.MaxOutcome)
+		s.Errorf("MaxOutcome is %d, want 0 or more", c.MaxOutcome)
 	}
 }
 
@@ -80,10 +80,10 @@ func sharedDriversHavePeers(s *suite) {
 
 func exactlyOnceHasATransactor(s *suite) {
 	if _, ok := driver.As[driver.Transactor](s.d); !ok {
-		s.Errorf("the driver has no Transactor")
+		s.Errorf("the driver declares ExactlyOnce but does not implement driver.Transactor")
 	}
 	if s.h.Effect == nil {
-		s.Errorf("the harness has no Effect and Effects")
+		s.Errorf("the driver declares ExactlyOnce, so the harness needs Effect and Effects")
 	}
 }
 
@@ -96,7 +96,7 @@ func undeclaredTransactIsUnsupported(s *suite) {
 	p.Guarantee = driver.ExactlyOnce
 	_, err := tx.Transact(s.ctx, driver.TransactParams{Claim: p},
 		func(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
-			s.Errorf("fn was called")
+			s.Errorf("Transact called fn, although the driver does not declare ExactlyOnce")
 			return completeParams(p), nil
 		})
 	if !errors.Is(err, errors.ErrUnsupported) {

@@ -73,14 +73,15 @@ func firstClaimIsGranted(s *suite) {
 		s.Errorf("Own, TookOver and Joined are %v, %v and %v, want all false", res.Own, res.TookOver, res.Joined)
 	}
 	if res.Fence <= 0 || res.Generation != res.Fence || res.Attempt != 1 {
-		s.Errorf("fence %d, generation %d, attempt %d; want a generation that is the fence, attempt 1",
+		s.Errorf("fence %d, generation %d, attempt %d; want a positive fence, a generation equal to the fence, and attempt 1",
 			res.Fence, res.Generation, res.Attempt)
 	}
 	if len(res.Fingerprint) != 0 || len(res.Outcome) != 0 {
-		s.Errorf("the first claim returned a fingerprint or an outcome")
+		s.Errorf("the first claim returned a fingerprint or an outcome, want neither")
 	}
 	if res.OnLapse != p.OnLapse || res.Format != p.Format || res.ClaimedAt.IsZero() {
-		s.Errorf("the claim returned OnLapse %v, format %d, claimed at %v", res.OnLapse, res.Format, res.ClaimedAt)
+		s.Errorf("the claim returned OnLapse %v, Format %d, ClaimedAt %v; want %v, %d, and a nonzero time",
+			res.OnLapse, res.Format, res.ClaimedAt, p.OnLapse, p.Format)
 	}
 	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, p.Lease)
 }
@@ -118,7 +119,7 @@ func ownTokenIsRecognised(s *suite) {
 	for range 2 {
 		res := s.wantGranted(longer)
 		if !res.Own {
-			s.Errorf("the repeated claim is not Own")
+			s.Errorf("the repeated claim returned Own false, want true")
 		}
 		if res.Fence != won.Fence || res.Generation != won.Generation || res.Attempt != won.Attempt {
 			s.Errorf("fence, generation, attempt are %d, %d, %d; the first claim returned %d, %d, %d",
@@ -168,10 +169,10 @@ func onlyCompletingTokenGetsOwn(s *suite) {
 	s.wantGranted(p)
 	s.complete(completeParams(p))
 	if res := s.wantDecision(driver.DecisionCompleted, p); !res.Own {
-		s.Errorf("the claim with the token of the owner is not Own")
+		s.Errorf("a claim with the owner's token returned Own false, want true")
 	}
 	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); res.Own {
-		s.Errorf("a claim with another token is Own")
+		s.Errorf("a claim with another token returned Own true, want false")
 	}
 }
 
@@ -199,7 +200,7 @@ func releasedKeyRunsAgain(s *suite) {
 		other := withNewToken(p)
 		other.Fingerprint = fingerprint("other")
 		if res := s.wantDecision(driver.DecisionInFlight, other); res.LeaseLeft != 0 || !bytes.Equal(res.Fingerprint, p.Fingerprint) {
-			s.Errorf("another request was told LeaseLeft %v and the fingerprint %q; want 0 and %q", res.LeaseLeft, res.Fingerprint, p.Fingerprint)
+			s.Errorf("a claim with another fingerprint returned LeaseLeft %v, Fingerprint %q; want 0 and %q", res.LeaseLeft, res.Fingerprint, p.Fingerprint)
 		}
 		next := withNewToken(p)
 		if attempt == 3 {

@@ -105,7 +105,7 @@ func ownersExcludeEachOther(s *suite) {
 				s.Errorf("%d callers own the key at the same time", n)
 			}
 			if before := fence.Swap(res.Fence); res.Fence <= before {
-				s.Errorf("fence %d after fence %d", res.Fence, before)
+				s.Errorf("the fence is %d, want more than the previous fence, %d", res.Fence, before)
 			}
 			time.Sleep(time.Millisecond) // gives the others time to claim the key, which must fail
 			owners.Add(-1)

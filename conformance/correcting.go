@@ -53,7 +53,7 @@ func correctionParams(p driver.ClaimParams, fence int64, from driver.State, a dr
 // wantCorrectionApplied calls Resolve, and checks that the action is applied.
 func (s *suite) wantCorrectionApplied(p driver.ResolveParams) {
 	if res := s.resolve(p); !res.Applied {
-		s.Fatalf("%v from %v was not applied to the record in %v with fence %d", p.Action, p.From, res.State, res.Fence)
+		s.Fatalf("Resolve did not apply %v from state %v; the record has state %v and fence %d", p.Action, p.From, res.State, res.Fence)
 	}
 }
 
@@ -67,7 +67,7 @@ func correctionAppliesOnce(s *suite) {
 	replace.Outcome = []byte("too late")
 	s.wantResolveRefused(replace, driver.StateCompleted, won.Fence+1)
 	if res := s.wantDecision(driver.DecisionCompleted, withNewToken(p)); string(res.Outcome) != "resolved" {
-		s.Errorf("the outcome is %q, want that of the first correction", res.Outcome)
+		s.Errorf("the outcome is %q, want the first correction's outcome", res.Outcome)
 	}
 }
 
@@ -125,7 +125,7 @@ func giveUpKeepsAttemptAndInput(s *suite) {
 	res := s.wantDecision(driver.DecisionUncertain, withNewToken(p))
 	s.wantSameTime("ClaimedAt", res.ClaimedAt, won.ClaimedAt)
 	if res.Attempt != 1 || res.LifeLeft != driver.RetainForever {
-		s.Errorf("attempt %d, kept for %v; want 1, for ever", res.Attempt, res.LifeLeft)
+		s.Errorf("attempt %d, LifeLeft %v; want 1, RetainForever", res.Attempt, res.LifeLeft)
 	}
 
 	s.wantResolved(p, res.Fence, driver.ResolveNotRun)

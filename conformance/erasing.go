@@ -36,7 +36,7 @@ func uniqueOutcome() []byte { return []byte("secret " + newID()) }
 // wantStoreContains checks whether the store has the text.
 func (s *suite) wantStoreContains(what string, text []byte, want bool) {
 	if got := s.h.Contains(s, s.d, text); got != want {
-		s.Errorf("the store contains %s: %v, want %v", what, got, want)
+		s.Errorf("Harness.Contains for %s returned %v, want %v", what, got, want)
 	}
 }
 

@@ -110,14 +110,14 @@ func (s *suite) wantExecuteError(op *idem.Operation, reason error, opts ...idem.
 }
 
 func (s *suite) failIfRun(context.Context) (string, error) {
-	s.Errorf("the function ran")
+	s.Errorf("the function ran, want no run")
 	return "ran again", nil
 }
 
 func (s *suite) checkRunsOnce(g idem.Guarantee) {
 	first := s.wantRun(s.newOperation(s.d, g))
 	if first.Fence <= 0 || first.Attempt != 1 || first.CompletedAt.IsZero() {
-		s.Errorf("fence %d, attempt %d, completed at %v", first.Fence, first.Attempt, first.CompletedAt)
+		s.Errorf("fence %d, attempt %d, CompletedAt %v; want a positive fence, attempt 1, and a nonzero time", first.Fence, first.Attempt, first.CompletedAt)
 	}
 	for _, d := range s.openHandles(2) {
 		s.wantReplay(s.newOperation(d, g), "ran")
@@ -180,14 +180,14 @@ func duplicateGetsErrInProgress(s *suite) {
 	res, err := s.execute(op, func(context.Context) (string, error) {
 		for range 4 {
 			if e := s.wantExecuteError(other, idem.ErrInProgress); e.RetryAfter <= 0 {
-				s.Errorf("RetryAfter is %v", e.RetryAfter)
+				s.Errorf("RetryAfter is %v, want more than 0", e.RetryAfter)
 			}
 			lasts()
 		}
 		return "ran", nil
 	})
 	if err != nil || !res.Recorded {
-		s.Errorf("the first call returned recorded %v, %v", res.Recorded, err)
+		s.Errorf("the first call returned Recorded %v, error %v; want true, nil", res.Recorded, err)
 	}
 	s.wantReplay(other, "ran")
 }

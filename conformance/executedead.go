@@ -57,7 +57,7 @@ func (crashingDriver) Release(context.Context, driver.ReleaseParams) (driver.Rel
 func (s *suite) simulateCrash(g idem.Guarantee, opts ...idem.ExecuteOption) idem.Result[string] {
 	res, err := s.execute(s.newOperation(crashingDriver{faults.WithLapsedLeases(s.d)}, g), funcReturning("lost"), opts...)
 	if err != nil || res.Recorded {
-		s.Errorf("the call of the process that dies returned recorded %v, %v", res.Recorded, err)
+		s.Errorf("the crashing process's call returned Recorded %v, error %v; want false, nil", res.Recorded, err)
 	}
 	s.waitForExpiry(0)
 	return res
@@ -105,7 +105,7 @@ func operatorResolvesUncertainKey(s *suite) {
 	other := rec
 	other.Fence++
 	if err := op.Resolve(s.ctx, executeKey, idem.Succeeded("settled"), idem.IfUnchanged(other)); err == nil {
-		s.Errorf("Resolve with another fence succeeded")
+		s.Errorf("Resolve with the wrong fence succeeded, want an error")
 	}
 	if err := op.Resolve(s.ctx, executeKey, idem.Succeeded("settled"), idem.IfUnchanged(rec)); err != nil {
 		s.Errorf("Resolve returned %v", err)
@@ -132,10 +132,10 @@ func reconcileResolvesUncertainKey(s *suite) {
 		op := s.newOperation(handles[i%len(handles)], idem.AtMostOnce, ask, idem.WithWait(longDuration))
 		res, err := s.execute(op, s.failIfRun)
 		if err != nil || res.Value != "found out" {
-			s.Errorf("a call returned %q, %v; want the outcome that WithReconcile has found out", res.Value, err)
+			s.Errorf("a call returned %q, %v; want the outcome from the WithReconcile function", res.Value, err)
 		}
 	})
 	if n := asked.Load(); n != 1 {
-		s.Errorf("the function of WithReconcile was called %d times, want 1", n)
+		s.Errorf("the WithReconcile function was called %d times, want 1", n)
 	}
 }

@@ -39,7 +39,7 @@ func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	before := observeRecord()
 	f()
 	if after := observeRecord(); !reflect.DeepEqual(before, after) {
-		s.Errorf("the record has changed:\n  before %+v\n  after  %+v", before, after)
+		s.Errorf("the record changed unexpectedly:\n  before %+v\n  after  %+v", before, after)
 	}
 }
 

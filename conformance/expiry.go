@@ -111,7 +111,7 @@ func tombstoneFollowsRetention(s *suite) {
 		if res.Decision == driver.DecisionExpired {
 			s.wantPositiveAtMost("LifeLeft", res.LifeLeft, tombstone)
 			if len(res.Outcome) != 0 || res.CompletedAt.IsZero() {
-				s.Errorf("outcome %q, completed at %v; want none, and the time", res.Outcome, res.CompletedAt)
+				s.Errorf("outcome %q, CompletedAt %v; want no outcome and a nonzero time", res.Outcome, res.CompletedAt)
 			}
 		}
 		return res
@@ -143,7 +143,7 @@ func releasedRecordIsKept(s *suite) {
 		s.reportMissingRecordf(keptUntil, "generation %d, attempt %d; want %d, 2", res.Generation, res.Attempt, won.Generation)
 	}
 	if res.Fence <= won.Fence {
-		s.Errorf("the fence is %d after %d", res.Fence, won.Fence)
+		s.Errorf("the fence is %d, want more than the previous fence, %d", res.Fence, won.Fence)
 	}
 	s.release(p)
 	s.waitForExpiry(2 * driver.FenceMemory)

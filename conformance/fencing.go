@@ -37,7 +37,7 @@ var fencingCases = []testCase{
 func firstFenceIsStoreTime(s *suite) {
 	res := s.wantGranted(s.claimParams())
 	if d := time.UnixMicro(res.Fence).Sub(res.ClaimedAt).Abs(); d > longDuration {
-		s.Errorf("the fence %d is %v away from %v, when the claim was granted", res.Fence, d, res.ClaimedAt)
+		s.Errorf("the fence %d, read as Unix microseconds, is %v away from ClaimedAt, %v", res.Fence, d, res.ClaimedAt)
 	}
 }
 
@@ -46,7 +46,7 @@ func (s *suite) risingFenceChecker() func(after string, res driver.ClaimResult) 
 	var last int64
 	return func(after string, res driver.ClaimResult) {
 		if res.Fence <= last {
-			s.Errorf("after %s, the fence is %d; before, it was %d", after, res.Fence, last)
+			s.Errorf("after %s, the fence is %d, want more than the previous fence, %d", after, res.Fence, last)
 		}
 		last = res.Fence
 	}

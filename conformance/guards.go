@@ -162,7 +162,7 @@ func completeToUncertainBlocksKey(s *suite) {
 				res.Fence, res.Outcome, res.LifeLeft, won.Fence)
 		}
 		if !s.complete(completeParams(p)).Already {
-			s.Errorf("the second completion did not return Already")
+			s.Errorf("the second completion returned Already false, want true")
 		}
 		s.wantErrLost(p, "Renew", "Release")
 	})

@@ -143,7 +143,7 @@ func inspectShowsExpiredRetention(s *suite) {
 		r := s.wantState(p, driver.StateExpired)
 		s.wantPositiveAtMost("LifeLeft", r.LifeLeft, longDuration)
 		if len(r.Outcome) != 0 || r.CompletedAt.IsZero() {
-			s.Errorf("outcome %q, CompletedAt %v; want none, and the time", r.Outcome, r.CompletedAt)
+			s.Errorf("outcome %q, CompletedAt %v; want no outcome and a nonzero time", r.Outcome, r.CompletedAt)
 		}
 	}
 	p := s.claimParams()
@@ -196,7 +196,7 @@ func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 		}
 		p.After = res.Next
 	}
-	s.Fatalf("List has not returned a last page after %d pages", maxPages)
+	s.Fatalf("List did not reach the last page after %d pages", maxPages)
 	return nil
 }
 

@@ -37,7 +37,7 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 	seen := make(map[driver.Key]bool)
 	for _, k := range keys {
 		if seen[k] {
-			s.Fatalf("the case has %q twice", k)
+			s.Fatalf("the test case lists the key %q twice", k)
 		}
 		seen[k] = true
 	}

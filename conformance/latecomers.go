@@ -52,7 +52,7 @@ func lateCompleteRacesWithTakeover(s *suite) {
 			}
 		})
 		if c, g := completed.Load(), granted.Load(); c+g != 1 {
-			s.Errorf("the owner completed %d times and %d claims took over, want one of them", c, g)
+			s.Errorf("the owner completed %d times and %d claims took over; want exactly one success", c, g)
 		}
 	}
 }

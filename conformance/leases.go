@@ -75,7 +75,7 @@ func (s *suite) wantFreeAfter(d, sent time.Duration, while driver.Decision, clai
 		case while:
 			lastRefused = asked
 			if late := asked - began - d; late > 2*s.caps.ClockPrecision+s.maxLeaseSkew() {
-				s.Fatalf("the key was not free %v after its end", late)
+				s.Fatalf("the key was still not free %v after it should have expired", late)
 			}
 		default:
 			s.Fatalf("the claim returned %v, want %v until the key is free", res.Decision, while)
@@ -125,7 +125,7 @@ func shortLeasesRoundUp(s *suite) {
 		s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, max(ttl, s.caps.ClockPrecision))
 		s.waitForExpiry(ttl)
 		if next := s.wantGranted(withNewToken(p)); !next.TookOver {
-			s.Errorf("the next claim is not a takeover")
+			s.Errorf("the next claim returned TookOver false, want true")
 		}
 	}
 }
@@ -163,7 +163,7 @@ func ownerKeepsKeyUntilTakeover(s *suite) {
 		"release": func(p driver.ClaimParams) {
 			s.release(p)
 			if s.wantGranted(withNewToken(p)).TookOver {
-				s.Errorf("the claim after the release is a takeover")
+				s.Errorf("the claim after the release returned TookOver true, want false")
 			}
 		},
 	}) {
@@ -185,6 +185,6 @@ func (s *suite) checkExpiredClaimGetsOwn(p driver.ClaimParams) {
 			res.Own, res.Fence, res.Attempt, res.LeaseLeft, won.Fence, won.Attempt)
 	}
 	if next := s.claim(withNewToken(p)); next.Decision == driver.DecisionInFlight {
-		s.Errorf("the repeated claim has renewed the lease: %v are left", next.LeaseLeft)
+		s.Errorf("the repeated claim renewed the lease (LeaseLeft %v), want it to stay expired", next.LeaseLeft)
 	}
 }

@@ -97,7 +97,7 @@ func innerTransactionJoinsOuter(s *suite) {
 		return s.effectFunc(p, outer)(ctx, c)
 	})
 	if res.Claim.Joined {
-		s.Errorf("the outer claim returned Joined")
+		s.Errorf("the outer claim returned Joined true, want false")
 	}
 	for _, id := range []string{outer, inner} {
 		s.wantEffects(id, 1)
@@ -135,7 +135,7 @@ func (s *suite) wantCanceledInnerRolledBack() {
 			return ctx.Err()
 		}))
 		if err == nil {
-			s.Errorf("the inner Transact returned no error, although its fn returned that of a canceled context")
+			s.Errorf("the inner Transact returned no error, although its fn returned a canceled context's error")
 		}
 	})
 
@@ -255,7 +255,7 @@ func claimInTxIsRefusedOrSeparate(s *suite) {
 		return driver.CompleteParams{}, errRollBack
 	})
 	if err == nil {
-		s.Errorf("Transact returned no error")
+		s.Errorf("Transact returned no error, although fn failed")
 	}
 	if !s.caps.SingleWriter {
 		s.wantDecision(driver.DecisionInFlight, withNewToken(inside))

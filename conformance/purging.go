@@ -126,7 +126,7 @@ func purgeDeletesExpiredRecords(s *suite) {
 		s.Errorf("%d records were purged, want at most %d", purged, n)
 	}
 	if k := s.purge(100); k != 0 {
-		s.Errorf("%d more records were purged after a result below Limit", k)
+		s.Errorf("Purge deleted %d more records after it had returned fewer than Limit, want 0", k)
 	}
 	s.wantDecision(driver.DecisionCompleted, withNewToken(keep))
 	for i := range n {

@@ -17,7 +17,7 @@ import (
 //
 //	go test ./mydriver -conformance.report=$PWD/conformance.md
 var reportFlag = flag.String("conformance.report", "",
-	"write the results of the conformance suite into a Markdown table in `file`; only one test process at a time may do that")
+	"write the results of the conformance suite to `file` as a Markdown table (only one test process at a time)")
 
 // startedReportColumns records the columns of the report that this process has begun to write. Its mutex also protects the file.
 var startedReportColumns = struct {
@@ -123,7 +123,7 @@ func (f *runResults) compareWithReport(t testing.TB, file, driver string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
-		t.Errorf("conformance: %v: create the file with -conformance.report", err)
+		t.Errorf("conformance: %v; create the file with -conformance.report", err)
 		return
 	}
 	m := parseResultTable(string(text))
@@ -132,7 +132,7 @@ func (f *runResults) compareWithReport(t testing.TB, file, driver string) {
 	}
 	maps.Copy(m[driver], f.cells)
 	if line, was, is, ok := firstDifference(string(text), m.String()); !ok {
-		t.Errorf("conformance: %s is out of date: write it again with -conformance.report; line %d is\n%s\nand should be\n%s",
+		t.Errorf("conformance: %s is out of date; regenerate it with -conformance.report\nline %d is\n%s\nand should be\n%s",
 			file, line, was, is)
 	}
 }

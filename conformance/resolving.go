@@ -85,7 +85,7 @@ func (s *suite) resolve(p driver.ResolveParams) driver.ResolveResult {
 // wantResolved calls Resolve, and checks that the action is applied.
 func (s *suite) wantResolved(p driver.ClaimParams, fence int64, a driver.ResolveAction) {
 	if res := s.resolve(resolveParams(p, fence, a)); !res.Applied {
-		s.Fatalf("%v was not applied to the record in %v with fence %d", a, res.State, res.Fence)
+		s.Fatalf("Resolve did not apply %v; the record has state %v and fence %d", a, res.State, res.Fence)
 	}
 }
 
@@ -225,10 +225,10 @@ func retainExtendsRetention(s *suite) {
 		}
 		res := s.wantDecision(driver.DecisionCompleted, withNewToken(p))
 		if !bytes.Equal(res.Outcome, completeParams(p).Outcome) {
-			s.Errorf("after ResolveRetain, the outcome is %q", res.Outcome)
+			s.Errorf("after ResolveRetain, the outcome is %q, want it unchanged", res.Outcome)
 		}
 		if s.wantPositiveAtMost("LifeLeft", res.LifeLeft, 3*longDuration); res.LifeLeft < 2*longDuration {
-			s.Errorf("LifeLeft is %v after a retention of %v", res.LifeLeft, 3*longDuration)
+			s.Errorf("LifeLeft is %v after a retention of %v, want at least %v", res.LifeLeft, 3*longDuration, 2*longDuration)
 		}
 	}
 	s.wantResolved(p, won.Fence, driver.ResolveForget)

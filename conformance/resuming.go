@@ -104,7 +104,8 @@ func (s *suite) wantUnfinished(when string, ids ...string) {
 	for _, k := range s.listUnfinished() {
 		got = append(got, k.Key.ID)
 		if string(k.Input) != "input of "+k.Key.ID || k.Unfinished == (k.State == driver.StateUncertain) {
-			s.Errorf("%s: the key %q has the input %q, and its record says unfinished: %v", when, k.Key.ID, k.Input, k.Unfinished)
+			s.Errorf("%s: the key %q has Input %q, Unfinished %v; want %q, %v",
+				when, k.Key.ID, k.Input, k.Unfinished, "input of "+k.Key.ID, k.State != driver.StateUncertain)
 		}
 	}
 	slices.Sort(got)
@@ -205,7 +206,7 @@ func unfinishedKeyKeepsItsRequest(s *suite) {
 		other := withNewToken(p)
 		other.Fingerprint = fingerprint("second")
 		if res := s.wantDecision(driver.DecisionInFlight, other); !bytes.Equal(res.Fingerprint, p.Fingerprint) {
-			s.Errorf("%s: the claim of another request returned the fingerprint %q", p.Key.ID, res.Fingerprint)
+			s.Errorf("%s: another request's claim returned the fingerprint %q, want %q", p.Key.ID, res.Fingerprint, p.Fingerprint)
 		}
 		same := withNewToken(p)
 		same.Input = nil
@@ -242,7 +243,7 @@ func oneConcurrentPostponeWins(s *suite) {
 		}
 	})
 	if mine.Load() != 1 {
-		s.Errorf("%d callers have postponed the key, want 1", mine.Load())
+		s.Errorf("%d callers postponed the key, want 1", mine.Load())
 	}
 	s.wantUnfinished("while the key is postponed")
 	if res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: namesake.Key.Scope, Limit: 10}); err != nil || len(res.Keys) != 1 {
@@ -436,7 +437,7 @@ func totalCountsKeysWithInputs(s *suite) {
 		return res.Total, res.Oldest
 	}
 	if total, oldest := count(); total != 0 || oldest != 0 {
-		s.Errorf("an empty scope has Total %d and Oldest %v", total, oldest)
+		s.Errorf("an empty scope has Total %d and Oldest %v, want 0 for both", total, oldest)
 	}
 
 	postponed, began := resumableClaim("postponed", time.Hour), s.elapsed()
@@ -490,7 +491,7 @@ func unfinishedPagesByDueAt(s *suite) {
 		asked := from
 		for _, k := range res.Keys {
 			if k.DueAt.IsZero() || k.DueAt.Before(asked) {
-				s.Errorf("the key %q has the DueAt %v, want one from %v on", k.Key.ID, k.DueAt, asked)
+				s.Errorf("the key %q has DueAt %v, want a nonzero time no earlier than %v", k.Key.ID, k.DueAt, asked)
 			}
 			got = append(got, k.Key.ID)
 			from = k.DueAt
@@ -503,7 +504,7 @@ func unfinishedPagesByDueAt(s *suite) {
 	// Many keys can have the same DueAt, so a page that left out this time would skip those that didn't fit on the page before.
 	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from})
 	if err != nil || len(res.Keys) != 1 {
-		s.Errorf("from the last DueAt on, Unfinished returned %d keys and %v, want the key that has this DueAt", len(res.Keys), err)
+		s.Errorf("with From set to the last DueAt, Unfinished returned %d keys, %v; want only the key with that DueAt", len(res.Keys), err)
 	}
 
 	res, err = r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from.Add(time.Nanosecond)})
@@ -538,6 +539,6 @@ func inspectShowsUnfinishedKey(s *suite) {
 		s.Errorf("after the release, DueAt is %v after the claim, want up to %v", d, slack)
 	}
 	if d := dueAt().Sub(released); d < time.Hour-slack || d > time.Hour+slack {
-		s.Errorf("Postpone has moved DueAt by %v, want an hour", d)
+		s.Errorf("Postpone moved DueAt by %v, want an hour", d)
 	}
 }

@@ -224,9 +224,9 @@ func (s *suite) cutCommitAfter(delay time.Duration) (committed bool) {
 	committed = s.transactUntilFinal(s.d, stranger, s.effectFunc(stranger, id)).Claim.Decision == driver.DecisionCompleted
 	switch {
 	case err == nil && !committed:
-		s.Errorf("with a cut after %v, Transact succeeded, but the transaction was rolled back", delay)
+		s.Errorf("with the connection cut after %v, Transact succeeded, but the transaction was rolled back", delay)
 	case err != nil && !errors.Is(err, driver.ErrUnknown) && committed:
-		s.Errorf("with a cut after %v, Transact returned %v, but the transaction was committed", delay, err)
+		s.Errorf("with the connection cut after %v, Transact returned %v, but the transaction was committed", delay, err)
 	}
 	s.wantEffects(id, 1)
 	return committed
@@ -242,7 +242,7 @@ func rollbackKeepsEarlierRecord(s *suite) {
 	for range 2 {
 		_, err := s.transactOn(s.d, s.ctx, withNewToken(in), s.failingTransactFunc(id, func() error { return errors.New("fn failed") }))
 		if err == nil {
-			s.Errorf("Transact returned no error")
+			s.Errorf("Transact returned no error, although fn failed")
 		}
 	}
 	if c := s.wantCommit(in, id); c.Generation != first.Generation || c.Attempt != 2 || c.Fence <= first.Fence {

@@ -62,7 +62,7 @@ func (h Harness) applicableCases(t *testing.T, found *runResults) (cases []testC
 		t.Skip(r.text())
 	}
 	if len(leftOut) > 0 {
-		t.Logf("conformance: number of cases that don't apply, by what they need: %v", leftOut)
+		t.Logf("conformance: cases that don't apply to this driver, counted by missing feature: %v", leftOut)
 	}
 	return cases
 }
@@ -89,7 +89,7 @@ func (h Harness) validate() string {
 		return "Harness.Open is required"
 	}
 	if (h.Effect == nil) != (h.Effects == nil) {
-		return "Harness needs both Effect and Effects, or neither"
+		return "Harness.Effect and Harness.Effects must be set together"
 	}
 	if h.Skewed != nil && h.Bubble {
 		return "Harness.Skewed and Bubble cannot be used together, because Skewed is for stores with their own clock"
@@ -99,11 +99,11 @@ func (h Harness) validate() string {
 		names[c.name] = true
 	}
 	if h.Report != "" && h.Name == "" {
-		return "Harness.Report needs a Name"
+		return "Harness.Report requires Harness.Name"
 	}
 	for name, reason := range h.KnownFailures {
 		if !names[name] {
-			return "KnownFailures contains a case that does not exist: " + name
+			return "unknown case in KnownFailures: " + name
 		}
 		if reason == "" {
 			return "KnownFailures needs a reason for " + name
@@ -150,7 +150,7 @@ func (c testCase) report(t testing.TB, knownFailures map[string]string, r *recor
 	case r.Failed():
 		t.Errorf("the driver breaks this rule: %s\n%s", c.rule, r.text())
 	case known && !c.wasRelaxed():
-		t.Errorf("this case does not fail: remove it from KnownFailures (%s)", reason)
+		t.Errorf("this case did not fail; remove it from KnownFailures (%s)", reason)
 	case r.Skipped():
 		t.Skipf("%s", r.text())
 	case r.inconclusive:

@@ -96,7 +96,7 @@ func rollbackSchedulesNothing(s *suite) {
 	s.wantUnfinished("after the rollback")
 
 	if res := s.wantGranted(withNewToken(p)); res.TookOver {
-		s.Errorf("the claim after the rollback has taken over a record")
+		s.Errorf("the claim after the rollback returned TookOver true, want false")
 	}
 }
 
@@ -152,7 +152,7 @@ func savepointUndoesItsOwnKeys(s *suite) {
 		select {
 		case <-scheduled:
 		case <-time.After(s.hangTimeout()):
-			s.Errorf("Schedule has not returned after the end of the savepoint")
+			s.Errorf("Schedule did not return after the savepoint ended")
 		}
 		return nil
 	})

@@ -66,14 +66,14 @@ func secondCompleteChangesNothing(s *suite) {
 	s.wantGranted(p)
 	first := s.complete(completeParams(p))
 	if first.Already {
-		s.Errorf("the first completion returned Already")
+		s.Errorf("the first completion returned Already true, want false")
 	}
 	second := completeParams(p)
 	second.Outcome, second.Retention = []byte("another outcome"), 10*longDuration
 	s.wantRecordUnchanged(p, func() {
 		res := s.complete(second)
 		if !res.Already {
-			s.Errorf("the second completion did not return Already")
+			s.Errorf("the second completion returned Already false, want true")
 		}
 		s.wantSameTime("CompletedAt", res.CompletedAt, first.CompletedAt)
 	})

@@ -173,7 +173,7 @@ func (s *suite) listStepNames(of driver.Key, generation int64) (names []string) 
 	for _, step := range res.Steps {
 		names = append(names, step.Name)
 		if step.CompletedAt.IsZero() {
-			s.Errorf("the step %q has no time", step.Name)
+			s.Errorf("the step %q has a zero CompletedAt", step.Name)
 		}
 	}
 	slices.Sort(names)

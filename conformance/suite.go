@@ -46,7 +46,7 @@ type suite struct {
 func newSuite(r *recorder, h Harness) *suite {
 	d := h.Open(r)
 	if d == nil {
-		r.Fatal("Harness.Open returned no driver")
+		r.Fatal("Harness.Open returned a nil driver")
 	}
 	return &suite{
 		recorder: r, h: h, d: d, caps: d.Capabilities(), startedAt: time.Now(), slowestCallNanos: new(atomic.Int64),

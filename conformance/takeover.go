@@ -105,11 +105,11 @@ func staleOwnerChangesNothing(s *suite) {
 func staleClaimIsNotOwn(s *suite) {
 	old, now := s.makeTakenOverKey()
 	if res := s.wantDecision(driver.DecisionInFlight, old); res.Own {
-		s.Errorf("the claim of the previous owner is Own")
+		s.Errorf("the previous owner's claim returned Own true, want false")
 	}
 	s.complete(completeParams(now))
 	if res := s.wantDecision(driver.DecisionCompleted, old); res.Own {
-		s.Errorf("after the completion, the claim of the previous owner is Own")
+		s.Errorf("after the completion, the previous owner's claim returned Own true, want false")
 	}
 }
 
@@ -174,7 +174,7 @@ func fingerprintExpiresAfterFenceMemory(s *suite) {
 	other := withNewToken(p)
 	other.Fingerprint = fingerprint("other")
 	if res := s.wantGranted(other); res.Fence <= before.Fence {
-		s.Errorf("the fence is %d after %d", res.Fence, before.Fence)
+		s.Errorf("the fence is %d, want more than the previous fence, %d", res.Fence, before.Fence)
 	}
 	dup := s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	if !bytes.Equal(dup.Fingerprint, other.Fingerprint) {

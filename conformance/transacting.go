@@ -23,7 +23,7 @@ func (s *suite) wantNoLockWait(what string, call func()) {
 			return
 		}
 	}
-	s.Errorf("%s took %v: it must not wait for a lock", what, took)
+	s.Errorf("%s took %v; it must not wait for a lock", what, took)
 }
 
 // hangTimeout returns the time limit for a call that could wait for ever. In a synctest bubble, a short limit is enough.
@@ -45,7 +45,7 @@ func exactlyOnceClaim(id string) driver.ClaimParams {
 func (s *suite) transactOn(d driver.Driver, ctx context.Context, p driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
 	tx, ok := driver.As[driver.Transactor](d)
 	if !ok {
-		s.Fatal("the driver has no Transactor")
+		s.Fatal("the driver does not implement driver.Transactor")
 	}
 	return tx.Transact(contextWithHandle(ctx, d), driver.TransactParams{Claim: p}, fn)
 }
@@ -68,7 +68,7 @@ func (s *suite) effectFunc(p driver.ClaimParams, id string) driver.TransactFunc 
 
 // failIfCalled is a TransactFunc that fails the case if it is called.
 func (s *suite) failIfCalled(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
-	s.Errorf("fn was called")
+	s.Errorf("Transact called fn, want no call")
 	return driver.CompleteParams{}, errors.New("fn was called")
 }
 
@@ -135,7 +135,7 @@ func (s *suite) transactUntilFinal(d driver.Driver, p driver.ClaimParams, fn dri
 		res, err := s.transactOn(d, s.ctx, p, fn)
 		switch {
 		case time.Since(began) > longDuration:
-			s.Fatalf("there is no final result after %v: %v, %v", longDuration, res.Claim.Decision, err)
+			s.Fatalf("Transact still has no final result after %v; it last returned %v, %v", longDuration, res.Claim.Decision, err)
 		case err != nil && !isTransient(err):
 			s.Fatalf("Transact returned %v", err)
 		case err == nil && res.Claim.Decision != driver.DecisionInFlight:

@@ -86,7 +86,7 @@ func transactCommits(s *suite) {
 		s.Errorf("Transact returned the claim %+v, but fn got fence %d", res.Claim, given.Fence)
 	}
 	if res.Complete.CompletedAt.IsZero() || res.Complete.Already {
-		s.Errorf("Transact returned the completion %+v", res.Complete)
+		s.Errorf("Transact returned the completion %+v, want a nonzero CompletedAt and Already false", res.Complete)
 	}
 	s.wantEffects(id, 1)
 }

@@ -45,6 +45,6 @@ func (s *suite) reportMissingRecordf(keptUntil time.Duration, format string, arg
 	}
 	if !s.tryAgain(slowStoreTries) {
 		s.Errorf(format, args...)
-		s.Logf("the store may be too slow for this case: in the last of %d tries, it answered %v too late", s.try, late)
+		s.Logf("the store may be too slow for this case: in the last of %d tries, it responded %v too late", s.try, late)
 	}
 }

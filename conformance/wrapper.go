@@ -111,7 +111,7 @@ func prefixedCallsShareRecords(s *suite) {
 	w.wantDecision(driver.DecisionCompleted, withNewToken(p))
 	s.wantDecision(driver.DecisionInFlight, withNewToken(p))
 	if k := addKeyPrefix(p.Key); s.inspect(k).Record.Key != k {
-		s.Errorf("the driver has no record with the key %q, which the wrapper has used", k)
+		s.Errorf("the driver has no record with the key %q, which the wrapper used", k)
 	}
 }
 

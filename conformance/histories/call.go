@@ -69,7 +69,7 @@ func (c call) String() string {
 func (r callResult) describe(m method, base int64) string {
 	switch {
 	case r.err != nil:
-		return "no answer: " + r.err.Error()
+		return "no response: " + r.err.Error()
 	case r.lost:
 		return "lost"
 	case m == methodRenew:

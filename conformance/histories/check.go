@@ -2,7 +2,6 @@ package histories
 
 import (
 	"cmp"
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -19,9 +18,9 @@ import (
 
 // These are flags of go test.
 var (
-	countFlag = flag.Int("histories.count", 0, "the number of histories to check; 0: the number in the test")
-	seedFlag  = flag.Uint64("histories.seed", 0, "the `seed` of the first history; 0: a random one")
-	htmlFlag  = flag.String("histories.html", "", "the `folder` for drawings of histories that break a rule")
+	countFlag = flag.Int("histories.count", 0, "number of histories to check, or 0 for the number set in the test")
+	seedFlag  = flag.Uint64("histories.seed", 0, "`seed` of the first history, or 0 for a random one")
+	htmlFlag  = flag.String("histories.html", "", "`directory` for visualizations of histories that break a rule")
 )
 
 // Default values for [Options].
@@ -82,12 +81,12 @@ func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 	}
 	t.Log(found.summary(s.seed))
 	if found.timedOut > 0 {
-		t.Errorf("for %d histories, the search for an order took too long", found.timedOut)
+		t.Errorf("could not check %d histories, because the search for a valid call order timed out", found.timedOut)
 	}
 }
 
 func (n *searchStats) summary(seed uint64) string {
-	return fmt.Sprintf("%d histories from seed %d: %d calls, %d of them without an answer, %d takeovers, %d calls that returned ErrLost, "+
+	return fmt.Sprintf("%d histories from seed %d: %d calls, %d of them without a response, %d takeovers, %d calls that returned ErrLost, "+
 		"%d histories that break a rule", n.histories, seed, n.calls, n.unansweredCalls, n.takeovers, n.errLostCalls, n.violations)
 }
 
@@ -161,12 +160,12 @@ func (n *searchStats) add(h *history, o linearizabilityResult, html string) {
 	case porcupine.Illegal:
 	}
 	n.violations++
-	text := "no order of the calls explains this history: " + h.timeline(o)
+	text := "history is not linearizable (no order of the calls explains their results): " + h.timeline(o)
 	if html != "" {
 		file := filepath.Join(html, fmt.Sprintf("history-%d.html", h.seed))
-		text += "\nsee the drawing in " + file
+		text += "\nsee the visualization in " + file
 		if err := porcupine.VisualizePath(o.model, o.info, file); err != nil {
-			text += errors.Join(errors.New(", which could not be written"), err).Error()
+			text += ", which could not be written: " + err.Error()
 		}
 	}
 	n.reports = append(n.reports, text)

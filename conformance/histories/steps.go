@@ -39,7 +39,7 @@ func checkSequential(t *testing.T, handles []driver.Driver) {
 			}
 			c = h.calls[len(h.calls)-1] // c now also has its start and end times
 			if states = m.stepAll(states, c, result); len(states) == 0 {
-				rt.Fatalf("%v → %s: the rules do not allow this answer", c, result.describe(c.method, 0))
+				rt.Fatalf("%v → %s: the rules do not allow this result", c, result.describe(c.method, 0))
 			}
 		}
 	})

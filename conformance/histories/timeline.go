@@ -89,7 +89,7 @@ func (h *history) timeline(o linearizabilityResult) string {
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return int(a.start - b.start) })
 	var b strings.Builder
-	_, _ = fmt.Fprintf(&b, "key %q; %d was subtracted from all fences; repeat the program with -histories.count=1 -histories.seed=%d\n",
+	_, _ = fmt.Fprintf(&b, "key %q; %d was subtracted from all fences; rerun with -histories.count=1 -histories.seed=%d\n",
 		h.key.ID, h.firstFence(), h.seed)
 	for _, l := range lines {
 		b.WriteString(l.text + "\n")

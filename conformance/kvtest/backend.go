@@ -53,7 +53,7 @@ func (s *backendUnderTest) get(handle int, key string) (versionedValue, error) {
 		return versionedValue{}, fmt.Errorf("Get(%q) returned an error: %w", key, err)
 	}
 	if (len(value) == 0) != (revision == "") {
-		return versionedValue{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both, or neither", key, value, revision)
+		return versionedValue{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both to be set or both to be empty", key, value, revision)
 	}
 	return versionedValue{value, revision}, nil
 }
@@ -94,12 +94,12 @@ func (s *backendUnderTest) putAndVerify(handle int, key string, value []byte, re
 		return versionedValue{}, err
 	}
 	if !written {
-		return versionedValue{}, fmt.Errorf("Put(%q) returned false, although the revision %.40q was the current one", key, revision)
+		return versionedValue{}, fmt.Errorf("Put(%q) with the current revision %.40q returned false; want true", key, revision)
 	}
 
 	got, err := s.expectValue(key, value, "after a successful Put")
 	if err == nil && newRevision != "" && newRevision != got.revision {
-		err = fmt.Errorf("Put(%q) returned the new revision %.40q, but Get returns %.40q", key, newRevision, got.revision)
+		err = fmt.Errorf("Put(%q) returned the new revision %.40q, but Get returned %.40q", key, newRevision, got.revision)
 	}
 	return got, err
 }
@@ -135,7 +135,7 @@ func (s *backendUnderTest) deleteAndVerify(key, revision string) error {
 		return err
 	}
 	if !deleted {
-		return fmt.Errorf("Delete(%q) returned false, although the revision %.40q was the current one", key, revision)
+		return fmt.Errorf("Delete(%q) with the current revision %.40q returned false; want true", key, revision)
 	}
 	_, err = s.expectValue(key, nil, "after a successful Delete")
 	return err
@@ -184,7 +184,7 @@ func scanAll(ctx context.Context, b idemkv.Backend, folder, after string, limit 
 		}
 		for _, key := range keys {
 			if !strings.HasPrefix(key, folder) {
-				return nil, fmt.Errorf("Scan(%q, %q, %d) returned %q, which does not begin with the folder", folder, after, limit, key)
+				return nil, fmt.Errorf("Scan(%q, %q, %d) returned %q, which does not start with the folder's prefix", folder, after, limit, key)
 			}
 		}
 

@@ -71,7 +71,7 @@ func (h *harness) storeFor(t testing.TB, of any) *testStore {
 	found, _ := h.storesByOwner.Load(of)
 	p, ok := found.(*testStore)
 	if !ok {
-		t.Fatal("kvtest: the harness has not opened this store")
+		t.Fatal("kvtest: store was not opened by this harness")
 	}
 	return p
 }

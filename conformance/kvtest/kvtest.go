@@ -59,7 +59,10 @@ func Run(t *testing.T, c Config) {
 		}
 	})
 	if methodsWork {
-		t.Run("driver", func(t *testing.T) { conformance.Run(t, c.Harness()) })
+		t.Run("driver", func(t *testing.T) {
+			conformance.Run(t, c.Harness())
+			t.Log("kvtest: the rules for Harness.Remote are expected to be unproven, because kvtest cannot simulate network failures")
+		})
 	}
 }
 
@@ -68,7 +71,7 @@ func (c Config) open(t testing.TB) idemkv.Backend {
 	t.Helper()
 	b := c.Open(t)
 	if b == nil {
-		t.Fatal("kvtest: Config.Open returned no backend")
+		t.Fatal("kvtest: Config.Open returned a nil backend")
 	}
 	return b
 }
@@ -86,7 +89,7 @@ func (c Config) newStore(t testing.TB, b idemkv.Backend, opts ...idemkv.Option) 
 	t.Helper()
 	store, err := idemkv.New(b, append(slices.Clip(c.Options), opts...)...)
 	if err != nil {
-		t.Fatalf("kvtest: Config.Options: %v", err)
+		t.Fatalf("kvtest: invalid Config.Options: %v", err)
 	}
 	return store
 }

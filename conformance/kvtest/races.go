@@ -18,7 +18,7 @@ func (s *backendUnderTest) raceRounds(yield func(int) bool) {
 	start := time.Now()
 	for round := range maxRaceRounds {
 		if time.Since(start) > maxRaceDuration {
-			s.logf("the backend is slow, so the race was run %d times instead of %d", round, maxRaceRounds)
+			s.logf("the backend is slow, so the race ran %d times instead of %d", round, maxRaceRounds)
 			return
 		}
 		if !yield(round) {

@@ -26,8 +26,8 @@ func (r rule) run(t testing.TB, c Config) error {
 	case err == nil:
 		return nil
 	case isTimeout(err):
-		return fmt.Errorf("the backend is too slow, so it is not known whether it keeps this rule: %s\n"+
-			"a request has timed out; look at the load of the store and at the time limits of its client, "+
+		return fmt.Errorf("the backend is too slow to check this rule: %s\n"+
+			"a request timed out; check the store's load and the client's timeouts, "+
 			"or run fewer tests at once with -parallel\n%w", r.text, err)
 	default:
 		return fmt.Errorf("the backend breaks this rule: %s\n%w", r.text, err)
@@ -36,16 +36,16 @@ func (r rule) run(t testing.TB, c Config) error {
 
 var rules = []rule{
 	{"missing-key-is-no-error", "Get of a missing key returns an empty revision and no error.", missingKeyIsNoError},
-	{"failure-is-an-error", "A request that fails returns an error, and not a missing key, a mismatch or an empty folder.", failureIsAnError},
+	{"failure-is-an-error", "A failed request returns an error rather than a missing key, a mismatch, or an empty folder.", failureIsAnError},
 	{
 		"get-is-fresh",
-		"Get returns the value and the revision of the last successful write, and never an earlier one.",
+		"Get returns the value and revision of the last successful write, never an earlier one.",
 		whileReplicasJoin(getSeesLatestWrite),
 	},
-	{"values-are-exact-bytes", "A value is returned unchanged, whatever its bytes are, up to the size of idemkv.WithMaxValueSize.", valueBytesAreExact},
-	{"values-belong-to-the-caller", "A value that Get has returned does not change afterwards.", valuesStayUnchanged},
-	{"keys-are-whole", "Keys of up to 160 characters are different if any character differs.", keysAreNotTruncated},
-	{"create-needs-a-missing-key", "Put with an empty revision writes only if the key is missing, which includes a deleted one.", createNeedsMissingKey},
+	{"values-are-exact-bytes", "Any value up to the idemkv.WithMaxValueSize limit is returned byte for byte.", valueBytesAreExact},
+	{"values-belong-to-the-caller", "A value does not change after Get returns it.", valuesStayUnchanged},
+	{"keys-are-whole", "Keys of up to 160 characters are distinct if any character differs.", keysAreNotTruncated},
+	{"create-needs-a-missing-key", "Put with an empty revision writes only if the key is missing or was deleted.", createNeedsMissingKey},
 	{"swap-compares-the-revision", "Put with a revision writes only if the key exists and has that revision.", putChecksRevision},
 	{"create-is-atomic", "Of concurrent Puts of a missing key, exactly one writes.", createIsAtomic},
 	{"swap-is-atomic", "Of concurrent Puts with the same revision, exactly one writes.", conditionalPutIsAtomic},
@@ -53,13 +53,13 @@ var rules = []rule{
 	{"delete-is-atomic", "Of a Put and a Delete with the same revision, only one succeeds.", deleteIsAtomic},
 	{
 		"revisions-are-unique-or-count",
-		"Each write changes the revision. After a deletion, revisions either never come back, or always start again in the same way.",
+		"Each write changes the revision. After a deletion, revisions either never repeat or always restart from the same value.",
 		revisionsAreUniqueOrCounters,
 	},
-	{"scan-skips-nothing", "Scan returns the first keys after the given one without a gap, and none only at the end.", scanSkipsNothing},
-	{"scan-stays-in-its-folder", "Scan returns only keys of its folder, and returns them whole.", scanStaysInFolder},
-	{"empty-folder-is-no-error", "Scan of a folder without keys returns none and no error.", emptyFolderIsNoError},
-	{"scan-is-fresh", "Scan sees every key that was created before it, and not those that were deleted.", whileReplicasJoin(scanSeesLatestWrites)},
+	{"scan-skips-nothing", "Scan returns the keys that follow the given one without skipping any, and returns none only at the end.", scanSkipsNothing},
+	{"scan-stays-in-its-folder", "Scan returns only keys in its folder, including their prefix.", scanStaysInFolder},
+	{"empty-folder-is-no-error", "Scan of an empty folder returns no keys and no error.", emptyFolderIsNoError},
+	{"scan-is-fresh", "Scan sees every key that was created before it, but no deleted keys.", whileReplicasJoin(scanSeesLatestWrites)},
 }
 
 const testKey = "r/key"
@@ -75,7 +75,7 @@ func failureIsAnError(s *backendUnderTest) error {
 	cancel()
 	b := s.handles[0]
 	swallowed := func(method, answer string) error {
-		return fmt.Errorf("with a context that had ended, %s returned no error, and said that %s: return the client's error", method, answer)
+		return fmt.Errorf("with a canceled context, %s reported that %s instead of failing; return the client's error", method, answer)
 	}
 
 	replaced, err := s.putAndVerify(0, "r/replaced", s.newValue(), "")
@@ -91,7 +91,7 @@ func failureIsAnError(s *backendUnderTest) error {
 		return swallowed("Get", "an existing key is missing")
 	}
 	if keys, err := b.Scan(ended, "r/", "r/", 10); err == nil && len(keys) == 0 {
-		return swallowed("Scan", "a folder with keys is empty")
+		return swallowed("Scan", "a nonempty folder is empty")
 	}
 	if _, written, err := b.Put(ended, "r/replaced", s.newValue(), replaced.revision); err == nil && !written {
 		return swallowed("Put", "the current revision does not match")
@@ -148,7 +148,7 @@ func valuesStayUnchanged(s *backendUnderTest) error {
 		want = append(want, value)
 	}
 	if !slices.EqualFunc(returned, want, bytes.Equal) {
-		return errors.New("a value has changed during later calls: return a copy")
+		return errors.New("a value that Get returned was modified by later calls; return a copy")
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func keysAreNotTruncated(s *backendUnderTest) error {
 		}
 	}
 	for i, key := range keys {
-		if _, err := s.expectValue(key, values[i], "after writes of other keys"); err != nil {
+		if _, err := s.expectValue(key, values[i], "after writes to other keys"); err != nil {
 			return err
 		}
 	}
@@ -191,14 +191,14 @@ func putChecksRevision(s *backendUnderTest) error {
 	}
 	last := items[2]
 	for _, old := range items[:2] {
-		if err := s.expectPutRefused(testKey, old.revision, last.value, "the key was written since"); err != nil {
+		if err := s.expectPutRefused(testKey, old.revision, last.value, "the key has a newer revision"); err != nil {
 			return err
 		}
 	}
 	if err := s.deleteAndVerify(testKey, last.revision); err != nil {
 		return err
 	}
-	return s.expectPutRefused(testKey, last.revision, nil, "the key was deleted since")
+	return s.expectPutRefused(testKey, last.revision, nil, "the key was deleted")
 }
 
 func deleteChecksRevision(s *backendUnderTest) error {
@@ -208,7 +208,7 @@ func deleteChecksRevision(s *backendUnderTest) error {
 	}
 	deleted, err := s.tryDelete(1, testKey, items[0].revision)
 	if err != nil {
-		return fmt.Errorf("%w; want false and no error, because the key was written since", err)
+		return fmt.Errorf("%w; want false and no error, because the key has a newer revision", err)
 	}
 	if deleted {
 		return fmt.Errorf("Delete(%q) with an outdated revision returned true; want false", testKey)
@@ -253,8 +253,8 @@ func revisionsAreUniqueOrCounters(s *backendUnderTest) error {
 	distinct := slices.Compact(slices.Sorted(slices.Values(slices.Concat(revisions[:]...))))
 	startsAgain := !slices.ContainsFunc(revisions[:], func(life []string) bool { return life[0] != revisions[0][0] })
 	if len(distinct) < lives*writes && !startsAgain {
-		return fmt.Errorf("a key that was deleted and created again has had the revisions %.20q; "+
-			"the driver cannot recognise that they come back: compare the value, or use a random revision", revisions)
+		return fmt.Errorf("a key that was deleted and recreated had the revisions %.20q, which repeat in a way the driver cannot detect; "+
+			"compare the value, or use random revisions", revisions)
 	}
 	return nil
 }

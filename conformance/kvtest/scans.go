@@ -15,7 +15,7 @@ func (s *backendUnderTest) expectScan(handle int, folder, after string, limit in
 	scans := fmt.Sprintf("Scan(%q, %q, %d), continued after the last key of each result,", folder, after, limit)
 	for _, key := range want {
 		if _, found := slices.BinarySearch(got, key); !found {
-			return fmt.Errorf("%s has skipped %q, and returned %d of %d keys; if the store cannot sort, return the whole folder",
+			return fmt.Errorf("%s skipped %q and returned %d of %d keys; if the store cannot sort, return the whole folder",
 				scans, key, len(got), len(want))
 		}
 	}
@@ -36,7 +36,7 @@ func (s *backendUnderTest) createKeys(keys []string) error {
 				return err
 			}
 			if !written {
-				return fmt.Errorf("Put(%q) of a missing key returned false", keys[i])
+				return fmt.Errorf("Put(%q) of a missing key returned false; want true", keys[i])
 			}
 		}
 		return nil
@@ -60,7 +60,7 @@ func (s *backendUnderTest) deleteKeys(keys []string) error {
 				return err
 			}
 			if !deleted {
-				return fmt.Errorf("Delete(%q) returned false, although the revision %.40q was the current one", keys[i], found.revision)
+				return fmt.Errorf("Delete(%q) with the current revision %.40q returned false; want true", keys[i], found.revision)
 			}
 		}
 		return nil

@@ -14,7 +14,7 @@ import (
 const requestTimeout = 5 * time.Minute
 
 // errRequestTimeout replaces whatever a backend returns after its time has run out.
-var errRequestTimeout = fmt.Errorf("there was no answer within %v: %w", requestTimeout, context.DeadlineExceeded)
+var errRequestTimeout = fmt.Errorf("no response within %v: %w", requestTimeout, context.DeadlineExceeded)
 
 // isTimeout reports whether a request has reached our time limit, or that of the backend's client.
 func isTimeout(err error) bool {
