@@ -117,7 +117,8 @@ func (s *suite) failIfRun(context.Context) (string, error) {
 func (s *suite) checkRunsOnce(g idem.Guarantee) {
 	first := s.wantRun(s.newOperation(s.d, g))
 	if first.Fence <= 0 || first.Attempt != 1 || first.CompletedAt.IsZero() {
-		s.Errorf("fence %d, attempt %d, CompletedAt %v; want a positive fence, attempt 1, and a nonzero time", first.Fence, first.Attempt, first.CompletedAt)
+		s.Errorf("fence %d, attempt %d, CompletedAt %v; want a positive fence, attempt 1, and a nonzero time",
+			first.Fence, first.Attempt, first.CompletedAt)
 	}
 	for _, d := range s.openHandles(2) {
 		s.wantReplay(s.newOperation(d, g), "ran")

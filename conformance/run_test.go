@@ -68,11 +68,11 @@ func TestHarnessIsChecked(t *testing.T) {
 	open := func(testing.TB) driver.Driver { return nil }
 	known := Cases()[0].Name
 	for what, h := range map[string]Harness{
-		"Open":      {},
-		"Effects":   {Open: open, Effect: (fault{}).harnessFor(true).Effect},
-		"not exist": {Open: open, KnownFailures: map[string]string{"x/y": "reason"}},
-		"reason":    {Open: open, KnownFailures: map[string]string{known: ""}},
-		"required":  {Peer: func(testing.TB, driver.Driver) driver.Driver { return nil }},
+		"Open":         {},
+		"Effects":      {Open: open, Effect: (fault{}).harnessFor(true).Effect},
+		"unknown case": {Open: open, KnownFailures: map[string]string{"x/y": "reason"}},
+		"reason":       {Open: open, KnownFailures: map[string]string{known: ""}},
+		"required":     {Peer: func(testing.TB, driver.Driver) driver.Driver { return nil }},
 	} {
 		if err := h.validate(); !strings.Contains(err, what) {
 			t.Errorf("check returned %q, want a message with %q", err, what)

@@ -53,7 +53,8 @@ func (s *backendUnderTest) get(handle int, key string) (versionedValue, error) {
 		return versionedValue{}, fmt.Errorf("Get(%q) returned an error: %w", key, err)
 	}
 	if (len(value) == 0) != (revision == "") {
-		return versionedValue{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both to be set or both to be empty", key, value, revision)
+		return versionedValue{}, fmt.Errorf("Get(%q) returned the value %.40q with the revision %.40q; want both to be set or both to be empty",
+			key, value, revision)
 	}
 	return versionedValue{value, revision}, nil
 }
