@@ -74,7 +74,7 @@ var programs = map[string]program{
 		},
 	},
 	"timeout called permanent": {
-		guarantee: idem.AtLeastOnce, schedule: "timeout_after_charge", finding: "failed for good, but charge has happened",
+		guarantee: idem.AtLeastOnce, schedule: "timeout_after_charge", finding: "failed permanently, but charge happened",
 		build: func(p *idemtest.Process, faulty bool) work {
 			charge := p.Effect("charge", idemtest.Keyed())
 			return func(ctx context.Context) error {
@@ -112,7 +112,7 @@ var programs = map[string]program{
 		},
 	},
 	"unused transaction": {
-		guarantee: idem.ExactlyOnce, finding: "idem reports a misused transaction", options: []idemtest.Option{onSQLite},
+		guarantee: idem.ExactlyOnce, finding: "idem reported a misused transaction", options: []idemtest.Option{onSQLite},
 		build: func(_ *idemtest.Process, faulty bool) work {
 			return func(ctx context.Context) error {
 				if faulty {
@@ -140,7 +140,7 @@ var programs = map[string]program{
 		},
 	},
 	"event that a crash loses": {
-		guarantee: idem.ExactlyOnce, schedule: "crash_after_commit", finding: "publish is lost",
+		guarantee: idem.ExactlyOnce, schedule: "crash_after_commit", finding: "publish was lost",
 		build: func(p *idemtest.Process, faulty bool) work {
 			effect := p.Effect("publish", idemtest.After(), idemtest.MayRepeat())
 			publish := func(ctx context.Context) error { return testenv.ErrorOf(effect.Do(ctx, "")) }

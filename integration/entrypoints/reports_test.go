@@ -96,9 +96,9 @@ func (o *observation) checkFirstAnswer(t *testing.T, e ending) {
 	want := told{"failed", "", "The request failed"}
 	switch {
 	case o.unknown():
-		want = told{"outcome_unknown", "", "The outcome of the request with this idempotency key is unknown"}
+		want = told{"outcome_unknown", "", "The request may have taken effect, but its outcome is unknown"}
 	case o.ranAgain && !e.permanent:
-		want = told{"failed", "1", "The request is not finished; repeat it with the same key"}
+		want = told{"failed", "1", "The request did not finish; retry with the same key"}
 	}
 	if got := (told{o.first.problem.Code, o.first.retryAfter, o.first.problem.Title}); got != want {
 		t.Errorf("the record is %v, and the first answer is %+v, want %+v", o.record.State, got, want)

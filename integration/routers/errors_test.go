@@ -87,7 +87,7 @@ func TestCORSInsideTheMiddlewareIsReported(t *testing.T) {
 	v := rules.Setup{Open: memory, Guarantee: idem.AtLeastOnce}.Serve(t, idemhttp.WithLogger(log.Logger()))
 	v.Handler = func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Access-Control-Allow-Origin", "*") }
 	v.Send(rules.Request{Key: "k"})
-	if got := log.Lines("put CORS outside"); len(got) != 1 {
+	if got := log.Lines("add the CORS middleware before"); len(got) != 1 {
 		t.Errorf("got the log %q, want one warning", log.Lines())
 	}
 }

@@ -38,24 +38,24 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 		op     *idem.Operation
 		opts   []idemgrpc.Option
 	}{
-		{"streams: there is no single request", pb.TestService_StreamingInputCall_FullMethodName, op, nil},
-		{"streams: there is no single request", pb.TestService_StreamingOutputCall_FullMethodName, op, nil},
-		{"streams: there is no single request", pb.TestService_FullDuplexCall_FullMethodName, op, nil},
-		{"streams: there is no single request", "/plain.Service/Watch", op, []idemgrpc.Option{idemgrpc.WithServices(plain)}},
-		{"there is no such method", "/plain.Service/Undo", op, []idemgrpc.Option{idemgrpc.WithServices(plain)}},
-		{"there is no such method", "/plain.Service/Do", op, nil},
-		{"there is no such method", "grpc.testing.TestService/UnaryCall", op, nil},
-		{"there is no such method", "/grpc.testing.TestService", op, nil},
-		{"there is no such method", "/grpc.testing/TestService", op, nil},
-		{"the operation is nil", unary, nil, nil},
+		{"streaming methods are not supported", pb.TestService_StreamingInputCall_FullMethodName, op, nil},
+		{"streaming methods are not supported", pb.TestService_StreamingOutputCall_FullMethodName, op, nil},
+		{"streaming methods are not supported", pb.TestService_FullDuplexCall_FullMethodName, op, nil},
+		{"streaming methods are not supported", "/plain.Service/Watch", op, []idemgrpc.Option{idemgrpc.WithServices(plain)}},
+		{"unknown method", "/plain.Service/Undo", op, []idemgrpc.Option{idemgrpc.WithServices(plain)}},
+		{"unknown method", "/plain.Service/Do", op, nil},
+		{"unknown method", "grpc.testing.TestService/UnaryCall", op, nil},
+		{"unknown method", "/grpc.testing.TestService", op, nil},
+		{"unknown method", "/grpc.testing/TestService", op, nil},
+		{"operation must not be nil", unary, nil, nil},
 		{"raw codec stores only []byte", unary, raw, nil},
-		{"an option must not be nil", unary, op, []idemgrpc.Option{nil}},
-		{"WithPrincipal: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithPrincipal(nil)}},
-		{"WithFingerprint: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithFingerprint(nil)}},
-		{"WithFinal: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithFinal(nil)}},
-		{"WithRollback: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithRollback(nil)}},
-		{"WithServices: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithServices(nil)}},
-		{"WithLogger: the argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithLogger(nil)}},
+		{"option must not be nil", unary, op, []idemgrpc.Option{nil}},
+		{"WithPrincipal: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithPrincipal(nil)}},
+		{"WithFingerprint: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithFingerprint(nil)}},
+		{"WithFinal: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithFinal(nil)}},
+		{"WithRollback: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithRollback(nil)}},
+		{"WithServices: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithServices(nil)}},
+		{"WithLogger: argument must not be nil", unary, op, []idemgrpc.Option{idemgrpc.WithLogger(nil)}},
 	} {
 		_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{row.method: row.op}, row.opts...)
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), row.says) {
@@ -156,9 +156,9 @@ func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it
 	strangers, err := idem.NewRegistry(other)
 	testenv.Must(t, err)
 	for says, err := range map[string]error{
-		"is nil":                            testenv.ErrorOf(idemgrpc.MethodsByOption(nil, r)),
-		"has no such operation":             testenv.ErrorOf(idemgrpc.MethodsByOption(ext, strangers)),
-		"is not a string option of methods": testenv.ErrorOf(idemgrpc.MethodsByOption(dynamicpb.NewExtensionType(descriptorExtension(t)), r)),
+		"extension and registry must not be nil": testenv.ErrorOf(idemgrpc.MethodsByOption(nil, r)),
+		"has no such operation":                  testenv.ErrorOf(idemgrpc.MethodsByOption(ext, strangers)),
+		"must be a string field that extends":    testenv.ErrorOf(idemgrpc.MethodsByOption(dynamicpb.NewExtensionType(descriptorExtension(t)), r)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

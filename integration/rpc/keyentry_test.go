@@ -58,9 +58,9 @@ func TestInvalidNameOfTheKeyEntryIsRefused(t *testing.T) {
 	t.Parallel()
 	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for name, says := range map[string]string{
-		"": "is blank", " ": "is blank", ":path": "consists of letters", "payment key": "consists of letters", "clé": "consists of letters",
-		"payment-key-bin": "for binary values", "Payment-Key-BIN": "for binary values", "grpc-key": "reserves", "GRPC-Key": "reserves",
-		"content-type": "reserves", "te": "reserves", "User-Agent": "reserves",
+		"": "must not be blank", " ": "must not be blank", ":path": "contain only letters", "payment key": "contain only letters", "clé": "contain only letters",
+		"payment-key-bin": "for binary values", "Payment-Key-BIN": "for binary values", "grpc-key": "reserved by", "GRPC-Key": "reserved by",
+		"content-type": "reserved by", "te": "reserved by", "User-Agent": "reserved by",
 	} {
 		option := idemgrpc.WithKeyEntry(name)
 		_, server := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: op}, option)
@@ -70,7 +70,7 @@ func TestInvalidNameOfTheKeyEntryIsRefused(t *testing.T) {
 		}
 		client := idemgrpc.UnaryClientInterceptor(option)(t.Context(), unary, nil, nil, nil, invoke)
 		for _, err := range []error{server, client} {
-			if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), `write a name such as "payment-key"`) {
+			if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), `use a name such as "payment-key"`) {
 				t.Errorf("%q: %v does not say %q", name, err, says)
 			}
 		}

@@ -148,11 +148,11 @@ func TestClientLearnsThatANestedCallIsInProgress(t *testing.T) {
 		reason idemgrpc.Reason
 		text   string
 	}{
-		"client with the interceptor": {charge(inner.client), codes.Aborted, idemgrpc.InProgress, "another operation that this call needs is in progress"},
-		"plain client":                {charge(pb.NewTestServiceClient(plain)), codes.Aborted, idemgrpc.InProgress, "another operation that this call needs is in progress"},
+		"client with the interceptor": {charge(inner.client), codes.Aborted, idemgrpc.InProgress, "an operation that this call depends on is in progress"},
+		"plain client":                {charge(pb.NewTestServiceClient(plain)), codes.Aborted, idemgrpc.InProgress, "an operation that this call depends on is in progress"},
 		"Execute": {
 			func(context.Context) error { return unknown },
-			codes.FailedPrecondition, idemgrpc.OutcomeUnknown, "the outcome of another operation that this call needs is unknown",
+			codes.FailedPrecondition, idemgrpc.OutcomeUnknown, "an operation that this call depends on has an unknown outcome",
 		},
 	} {
 		outer.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {

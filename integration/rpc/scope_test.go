@@ -52,11 +52,11 @@ func TestInvalidScopeIsRefused(t *testing.T) {
 	t.Parallel()
 	one, two := operation(t, stores.Memory(t), idem.AtLeastOnce), operation(t, stores.Memory(t), idem.AtLeastOnce)
 	for says, opts := range map[string][]idemgrpc.Option{
-		`WithScope(" "): the name is blank`:                    {idemgrpc.WithScope(" ", unary)},
-		`WithScope("charges"): no method is named`:             {idemgrpc.WithScope("charges")},
+		`WithScope(" "): name must not be blank`:               {idemgrpc.WithScope(" ", unary)},
+		`WithScope("charges"): no methods given`:               {idemgrpc.WithScope("charges")},
 		"/grpc.testing.TestService/EmptyCall is not protected": {idemgrpc.WithScope("charges", pb.TestService_EmptyCall_FullMethodName)},
-		`is in the scope "charges" already`:                    {idemgrpc.WithScope("charges", unary), idemgrpc.WithScope("refunds", unary)},
-		"methods that share keys need the same operation":      {idemgrpc.WithScope("charges", unary, cacheable)},
+		`is already in scope "charges"`:                        {idemgrpc.WithScope("charges", unary), idemgrpc.WithScope("refunds", unary)},
+		"methods that share a scope must use the same one":     {idemgrpc.WithScope("charges", unary, cacheable)},
 		`WithScope("` + unary + `"): `:                         {idemgrpc.WithScope(unary, cacheable)},
 	} {
 		_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: one, cacheable: two}, opts...)

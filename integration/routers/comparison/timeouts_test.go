@@ -161,7 +161,7 @@ func TestAnswerOfATimeoutIsNotThatOfTheHandler(t *testing.T) {
 			if retry.status != c.status || !strings.Contains(retry.body, want) || p.charges.Load() != 1 {
 				t.Errorf("%s, %v: got %d %q after %d charges, want %d with %q after 1", name, g, retry.status, retry.body, p.charges.Load(), c.status, want)
 			}
-			if got := p.log.Lines("a timeout"); (len(got) == 1) != c.logged {
+			if got := p.log.Lines("timeout middleware"); (len(got) == 1) != c.logged {
 				t.Errorf("%s, %v: got the log %q, want a warning: %t", name, g, got, c.logged)
 			}
 		}
