@@ -80,9 +80,9 @@ func (w *walk) value(t reflect.Type, address bool) error {
 	w.seen[place{t, address}] = true
 	switch t.Kind() {
 	case reflect.Chan, reflect.Func, reflect.UnsafePointer, reflect.Uintptr:
-		return refuse(t, "return the data behind it")
+		return refuse(t, "return the underlying data instead")
 	case reflect.Complex64, reflect.Complex128:
-		return refuse(t, "return its real and imaginary parts")
+		return refuse(t, "return its real and imaginary parts instead")
 	case reflect.Interface:
 		if t.NumMethod() > 0 { // the codec could not make a value of the original type
 			return refuse(t, "return a concrete type")
@@ -91,7 +91,7 @@ func (w *walk) value(t reflect.Type, address bool) error {
 	case reflect.Pointer:
 		w.dynamic = w.dynamic || w.forms.nilable(t.Elem())
 		if t.Elem().Kind() == reflect.Pointer {
-			return refuse(t, "a nil value behind the pointer would come back as a nil pointer: use a type without the pointer")
+			return refuse(t, "remove one level of pointers, because a pointer to nil would be decoded as a nil pointer")
 		}
 		return w.value(t.Elem(), true)
 	case reflect.Slice:
@@ -109,10 +109,10 @@ func (w *walk) value(t reflect.Type, address bool) error {
 
 func (w *walk) entries(t reflect.Type) error {
 	if w.key != nil && !w.key(t.Key()) {
-		return refuse(t, "use keys that are strings or integers")
+		return refuse(t, "use string or integer keys")
 	}
 	if holdsPointer(t.Key()) {
-		return refuse(t, "a pointer would come back as another pointer, and so as another key: use keys without pointers and interfaces")
+		return refuse(t, "use keys without pointers or interfaces, because a decoded pointer would be a different key")
 	}
 	if err := w.value(t.Key(), false); err != nil {
 		return err
@@ -149,16 +149,16 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 		w.dynamic = true
 		return nil
 	case out < 0 || in < 0 || out != in:
-		return refuse(t, fmt.Sprintf("it has %s and %s: give it both methods of one pair", w.method(out, true), w.method(in, false)))
+		return refuse(t, fmt.Sprintf("it has %s and %s, so give it a matching pair of methods", w.method(out, true), w.method(in, false)))
 	case !w.copies && !address && !t.Implements(w.forms[out].writer):
-		return refuse(t, "inside a map, the codec does not find its method "+w.method(out, true)+": use a value receiver instead of a pointer receiver")
+		return refuse(t, "give "+w.method(out, true)+" a value receiver, because the codec cannot call a pointer method inside a map")
 	case !shape.Promoted(t, w.method(out, true)):
 		return nil
 	}
 	for i := range t.NumField() {
 		f := t.Field(i)
 		if name, _ := w.tag(f); stores(f, name) && !shape.Provides(f, w.method(out, true)) && f.Type.Size() > 0 && !shape.NoData(f.Type) {
-			return refuse(t, "an embedded field encodes the whole struct, and leaves out "+f.Name+": give the embedded field a name")
+			return refuse(t, "give the embedded field a name, because its method encodes the whole struct and omits "+f.Name)
 		}
 	}
 	return nil
@@ -169,9 +169,9 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 func (w *walk) method(i int, writer bool) string {
 	switch {
 	case i < 0 && writer:
-		return "no method to encode itself"
+		return "no encoding method"
 	case i < 0:
-		return "none to decode itself"
+		return "no decoding method"
 	case writer:
 		return w.forms[i].writerName
 	}
@@ -183,7 +183,7 @@ func (w *walk) embedded(t reflect.Type) error {
 	_, decodes := supplementOf(t)
 	for _, f := range shape.Fields(t) {
 		if f.Anonymous && !f.IsExported() && f.Type.Kind() == reflect.Pointer {
-			return refuse(t, "the embedded *"+f.Name+" cannot be created when the value is read: embed the struct itself, or give the field a name")
+			return refuse(t, "embed "+f.Name+" by value or give the field a name, because the embedded pointer cannot be allocated when decoding")
 		}
 		// A struct that can be printed is a value, such as an amount, and not a helper.
 		name, _ := w.tag(f)
@@ -194,7 +194,7 @@ func (w *walk) embedded(t reflect.Type) error {
 	return nil
 }
 
-const exportOrEncode = "none of its fields is exported: export them, or add methods that encode and decode the type"
+const exportOrEncode = "it has no exported fields, so export them or add encoding and decoding methods"
 
 func (w *walk) fields(t reflect.Type, address bool) error {
 	if err := w.embedded(t); err != nil {
@@ -206,12 +206,12 @@ func (w *walk) fields(t reflect.Type, address bool) error {
 	for _, f := range list {
 		for _, name := range w.names(f) {
 			if names[name] {
-				return refuse(t, fmt.Sprintf("two of its fields are stored as %q: give them different names", name))
+				return refuse(t, fmt.Sprintf("two fields are stored as %q, so rename one", name))
 			}
 			names[name] = true
 		}
 		if !f.IsExported() && (w.forms.any(f.Type) || f.Type == timeType) {
-			return refuse(t, "the embedded "+f.Name+" cannot be read: give the field a name")
+			return refuse(t, "give the embedded "+f.Name+" a field name, because it cannot be decoded without one")
 		}
 		if kept || w.supplements && isOptional(f.StructField) {
 			continue

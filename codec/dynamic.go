@@ -48,7 +48,8 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 	v = v.Elem()
 	index := slices.Index(dynamicTypes, v.Type())
 	if index < 0 {
-		return &fieldError{typ: v.Type(), instead: "in an interface, it would come back with another type: use a field of a concrete type"}
+		return &fieldError{typ: v.Type(), instead: "use a field with a concrete type, because inside an interface it would be decoded as a " +
+			"different type"}
 	}
 	e.cost += interfaceMemoryCost(v.Type())
 
@@ -73,7 +74,7 @@ func readDynamic(d *decoder, v reflect.Value) error {
 	t := d.untaggedType()
 	if rest, tagged := bytes.CutPrefix(d.data, typeTagPrefix); tagged {
 		if int(rest[0]) >= len(dynamicTypes) {
-			return newMismatchError("of an unknown type", v.Type())
+			return newMismatchError("a value of unknown type", v.Type())
 		}
 		t = dynamicTypes[rest[0]]
 		d.data = rest[1:]

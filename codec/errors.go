@@ -14,9 +14,9 @@ type fieldError struct {
 
 func (e *fieldError) Error() string {
 	if e.typ == nil || e.typ.String() == e.path {
-		return fmt.Sprintf("%v: %s cannot be stored: %s", ErrUnsupportedType, e.path, e.instead)
+		return fmt.Sprintf("codec: cannot store %s; %s", e.path, e.instead)
 	}
-	return fmt.Sprintf("%v: %s is a %v, which cannot be stored: %s", ErrUnsupportedType, e.path, e.typ, e.instead)
+	return fmt.Sprintf("codec: cannot store %s of type %v; %s", e.path, e.typ, e.instead)
 }
 
 func (e *fieldError) Unwrap() error { return ErrUnsupportedType }

@@ -25,7 +25,7 @@ type jsonCodec struct{}
 
 func (jsonCodec) Name() string { return "json" }
 
-var errNoText = errors.New(`codec: JSON can only store text that is valid UTF-8 and does not contain the escape \ufffd: use codec.MessagePack`)
+var errNoText = errors.New(`codec: JSON text must be valid UTF-8 without the \ufffd escape; use codec.MessagePack`)
 
 func (jsonCodec) Append(dst []byte, v any) ([]byte, error) {
 	data, err := json.Marshal(v)
@@ -57,7 +57,7 @@ func checkJSON(data []byte, v reflect.Value) error {
 	}
 	comparison := shape.Comparison{Tag: "json", ExportedOnly: true}
 	if path, lost := comparison.Loss(v, decoded.Elem()); lost {
-		return &fieldError{path: v.Type().String() + path, instead: "JSON would change its type or its value: use codec.MessagePack"}
+		return &fieldError{path: v.Type().String() + path, instead: "use codec.MessagePack, because JSON would change its type or value"}
 	}
 	return nil
 }

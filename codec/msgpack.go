@@ -45,7 +45,7 @@ func (msgpackCodec) Name() string { return "msgpack" }
 func (msgpackCodec) Append(dst []byte, v any) ([]byte, error) {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
-		return nil, errors.New("codec: Append needs a pointer that is not nil")
+		return nil, errors.New("codec: Append requires a non-nil pointer")
 	}
 	e := encoders.Get().(*encoder) //nolint:forcetypeassert // the pool holds nothing else
 	defer encoders.Put(e)
@@ -75,7 +75,7 @@ func (c msgpackCodec) Decode(data []byte, v any) error {
 func (msgpackCodec) DecodeSkipping(data []byte, v any) (skipped bool, err error) {
 	target := reflect.ValueOf(v)
 	if target.Kind() != reflect.Pointer || target.IsNil() {
-		return false, errors.New("codec: Decode needs a pointer that is not nil")
+		return false, errors.New("codec: Decode requires a non-nil pointer")
 	}
 	skipped, err = decodeValue(data, target.Elem(), budget(len(data)))
 	return skipped, within(target.Type().Elem().String(), err)
@@ -89,7 +89,7 @@ func decodeValue(data []byte, v reflect.Value, limit int) (skipped bool, err err
 		return false, err
 	}
 	if len(rest) > 0 {
-		return false, fmt.Errorf("codec: there are %d bytes after the value", len(rest))
+		return false, fmt.Errorf("codec: %d unexpected bytes after the value", len(rest))
 	}
 	d := decoders.Get().(*decoder) //nolint:forcetypeassert // the pool holds nothing else
 	defer decoders.Put(d)
@@ -107,7 +107,7 @@ func (msgpackCodec) CheckType(t reflect.Type) error { return msgpackChecker.chec
 // take far less. The limit stops a short input from decoding into many large, empty elements.
 func budget(n int) int { return 32*n + 32<<10 }
 
-var errTooSparse = errors.New("codec: the value takes much more memory than its encoding has bytes")
+var errTooSparse = errors.New("codec: value uses too much memory relative to its encoded size")
 
 // encoder appends a value to out. It is also the io.Writer for enc, which handles types with their
 // own encoding methods. Encoders are pooled, because enc is expensive to create.

@@ -55,6 +55,6 @@ func (rawCodec) CheckType(t reflect.Type) error {
 	if t.Kind() == reflect.String || t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 {
 		return nil
 	}
-	return fmt.Errorf("%w: the raw codec stores only []byte and string, not %v: use codec.MessagePack or codec.JSON",
+	return fmt.Errorf("%w %v; the raw codec stores only []byte and string, so use codec.MessagePack or codec.JSON",
 		ErrUnsupportedType, t)
 }

@@ -221,5 +221,5 @@ func (d *decoder) mismatchError(v reflect.Value) error {
 // newMismatchError returns the error for a stored value that does not fit the type. what describes the
 // value.
 func newMismatchError(what string, t reflect.Type) error {
-	return fmt.Errorf("codec: the stored value is %s, which cannot be read as %v", what, t)
+	return fmt.Errorf("codec: cannot decode %s into %v", what, t)
 }

@@ -11,7 +11,7 @@ import (
 const maxDepth = 1000
 
 var (
-	errTooDeep   = fmt.Errorf("codec: the value is nested more than %d levels deep; it may contain a cycle", maxDepth)
+	errTooDeep   = fmt.Errorf("codec: value is nested more than %d levels deep and may contain a cycle", maxDepth)
 	errMalformed = errors.New("codec: malformed MessagePack")
 )
 

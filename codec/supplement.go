@@ -119,7 +119,7 @@ func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) e
 	v = zeroExcludedFields(v)
 	data, err := r.supplement.encode(v)
 	if err != nil {
-		return &fieldError{path: path, instead: "the method that would keep it has failed: " + err.Error()}
+		return &fieldError{path: path, instead: "its marshaling method failed: " + err.Error()}
 	}
 	if r.hasSupplementDecoder && !r.asArray {
 		if _, err := r.supplement.decode(data, r.typ); err == nil {
@@ -130,7 +130,7 @@ func (r *structPlan) writeWithMarshalerSupplement(e *encoder, v reflect.Value) e
 	if same, _ := r.supplement.encode(fromFields); bytes.Equal(data, same) {
 		return nil // the type's own marshaler ignores the lost field too
 	}
-	return &fieldError{path: path, instead: fmt.Sprintf("export it, or give %v a method %s that reads what %s writes",
+	return &fieldError{path: path, instead: fmt.Sprintf("export it, or add a %v.%s method that reads what %s writes",
 		r.typ, r.supplement.readerName, r.supplement.writerName)}
 }
 
@@ -169,7 +169,7 @@ func (e *encoder) addMember(start int, name string, data []byte) error {
 func (r *structPlan) readMarshalerSupplement(d *decoder, v reflect.Value, member string) error {
 	i := slices.IndexFunc(supplements, func(s supplement) bool { return s.memberName == member })
 	if i < 0 || !d.nextIsText() || !v.CanSet() || !v.Addr().Type().Implements(supplements[i].reader) {
-		return newMismatchError("the result of a method", r.typ)
+		return newMismatchError("a marshaling method's output", r.typ)
 	}
 	if err := d.take(1, r.size); err != nil {
 		return err

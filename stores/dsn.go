@@ -59,7 +59,7 @@ func libpqDSNToURL(rest string) (string, error) {
 	for rest != "" {
 		pair := libpqKeyValuePattern.FindStringSubmatch(rest)
 		if len(pair) == 0 || strings.HasPrefix(pair[3], "'") || strings.Contains(strings.ToLower(pair[0]), ";password=") {
-			return "", errors.New("the keywords of the store are invalid: write host=HOST user=USER password='PASSWORD' dbname=DATABASE")
+			return "", errors.New("invalid store connection string; use host=HOST user=USER password='PASSWORD' dbname=DATABASE")
 		}
 		parameters.Set(pair[1], backslashEscapePattern.ReplaceAllString(pair[2]+pair[3], "$1"))
 		rest = rest[len(pair[0]):]

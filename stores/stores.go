@@ -111,9 +111,9 @@ func Register(scheme string, open Opener) {
 	scheme = strings.ToLower(scheme)
 	switch {
 	case open == nil || !validSchemePattern.MatchString(scheme):
-		panic(fmt.Sprintf("stores: Register(%q) needs a scheme such as \"redis\", and an opener", scheme))
+		panic(fmt.Sprintf(`stores: Register(%q) requires a valid scheme, such as "redis", and a non-nil opener`, scheme))
 	case registry.openers[scheme] != nil:
-		panic(fmt.Sprintf("stores: the scheme %q is registered twice", scheme))
+		panic(fmt.Sprintf("stores: Register called twice for scheme %q", scheme))
 	}
 	registry.openers[scheme] = open
 }
@@ -122,7 +122,7 @@ func Register(scheme string, open Opener) {
 // Returned errors never contain the password, even if the opener's errors do.
 func Open(ctx context.Context, address string, o Options) (Store, error) {
 	if o.MaxConnections < 0 || o.Timeout < 0 {
-		return Store{}, errors.New("the number of connections and the timeout of a store must not be negative")
+		return Store{}, errors.New("store connection limit and timeout must not be negative")
 	}
 	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultMaxConnections)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
@@ -153,7 +153,7 @@ func openerForScheme(scheme string) (Opener, error) {
 	if open := registry.openers[scheme]; open != nil {
 		return open, nil
 	}
-	return nil, fmt.Errorf("%w %q: this program has only %q; import the package %s",
+	return nil, fmt.Errorf("%w %q (registered: %q); import %s",
 		ErrUnknownScheme, scheme, slices.Sorted(maps.Keys(registry.openers)), importPathForScheme(scheme))
 }
 
@@ -177,6 +177,6 @@ func importPathForScheme(scheme string) string {
 	case "dynamodb":
 		return module + "drivers/dynamodb/dynamodburl"
 	default:
-		return "that registers it, such as " + module + "stores/postgres"
+		return "the package that registers it, such as " + module + "stores/postgres"
 	}
 }

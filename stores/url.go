@@ -25,9 +25,9 @@ var (
 	validHostsPattern       = regexp.MustCompile(`^((\[[^\]]*\]|[^:,]*)(:\d+)?(,|$))*$`)
 	endsInQueryValuePattern = regexp.MustCompile(`^[^#?]*\?[\w.-]+=[^#]*$`)
 
-	errNoURL             = errors.New("the store is not a URL: write one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
-	errAmbiguousPassword = errors.New("it is not clear where the password ends in the URL of the store: " +
-		"in passwords and names, write %2F for /, %3F for ?, %23 for # and %40 for @")
+	errNoURL             = errors.New("store address is not a URL; use one such as postgres://USER:PASSWORD@HOST/DATABASE or sqlite:idem.db")
+	errAmbiguousPassword = errors.New("cannot tell where the password ends in the store URL; " +
+		"in passwords and names, escape / as %2F, ? as %3F, # as %23, and @ as %40")
 )
 
 // Parse parses a store's address in any of the forms that people commonly paste:
@@ -106,7 +106,7 @@ func (u URL) findHost(rest string) (int, error) {
 		case !valid && !anotherAt && u.Scheme == "dynamodb": // has a table in place of a host, so its opener explains the mistake
 			return start, nil
 		case !valid && !anotherAt:
-			return 0, errors.New("the URL of the store has an invalid host or port: write SCHEME://USER:PASSWORD@HOST:PORT")
+			return 0, errors.New("invalid host or port in store URL; use SCHEME://USER:PASSWORD@HOST:PORT")
 		case !valid: // what looked like a host is a part of the password
 			from = end + len(between)
 		case !anotherAt, endsInQueryValuePattern.MatchString(between):

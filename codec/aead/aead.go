@@ -22,6 +22,7 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // SecretSize is the length of a secret in bytes.
@@ -54,11 +55,11 @@ func New(write Key, read ...Key) (codec.Transform, error) {
 	for _, k := range append([]Key{write}, read...) {
 		switch {
 		case k.ID == "" || len(k.ID) > 255:
-			return nil, fmt.Errorf("aead: the ID of a key has %d bytes: use 1 to 255", len(k.ID))
+			return nil, fmt.Errorf("aead: key ID is %d bytes; must be 1 to 255", len(k.ID))
 		case len(k.Secret) != SecretSize:
-			return nil, fmt.Errorf("aead: the secret of the key %q has %d bytes: use %d random bytes", k.ID, len(k.Secret), SecretSize)
+			return nil, fmt.Errorf("aead: secret for key %q is %d bytes; must be %d random bytes", k.ID, len(k.Secret), SecretSize)
 		case r.secrets[k.ID] != nil:
-			return nil, fmt.Errorf("aead: two keys have the ID %q: use different IDs", k.ID)
+			return nil, fmt.Errorf("aead: duplicate key ID %q", k.ID)
 		}
 		r.secrets[k.ID] = append([]byte(nil), k.Secret...)
 	}
@@ -91,15 +92,15 @@ func (r keyRing) Seal(dst, outcome, aad []byte) ([]byte, error) {
 // Open implements [codec.Transform].
 func (r keyRing) Open(dst, stored, aad []byte) ([]byte, error) {
 	if len(stored) < 2 || stored[0] != formatVersion {
-		return nil, fmt.Errorf("%w: it was not written by this package", ErrOpen)
+		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it was not encrypted by this package")
 	}
 	head := 2 + int(stored[1]) + saltSize
 	if len(stored) < head {
-		return nil, fmt.Errorf("%w: its end is missing", ErrOpen)
+		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it is truncated")
 	}
 	id := string(stored[2 : 2+int(stored[1])])
 	if r.secrets[id] == nil {
-		return nil, fmt.Errorf("%w: it was encrypted with the key %q, which was not given to New", ErrOpen, id)
+		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it was encrypted with key %q, which was not passed to New", id)
 	}
 	gcm, err := r.deriveCipher(id, stored[head-saltSize:head])
 	if err != nil {
@@ -107,7 +108,7 @@ func (r keyRing) Open(dst, stored, aad []byte) ([]byte, error) {
 	}
 	outcome, err := gcm.Open(dst, zeroNonce(gcm), stored[head:], additionalData(stored[:head], aad))
 	if err != nil {
-		return nil, fmt.Errorf("%w: it was changed, or belongs to another record", ErrOpen)
+		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it was modified or belongs to another record")
 	}
 	return outcome, nil
 }

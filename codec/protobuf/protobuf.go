@@ -30,7 +30,7 @@ type protobuf struct{}
 // New returns the codec, which is named "protobuf".
 func New() codec.Codec { return protobuf{} }
 
-var errNotWrittenByCodec = errors.New("protobuf: the stored bytes were not written by this codec")
+var errNotWrittenByCodec = errors.New("protobuf: stored bytes were not written by this codec")
 
 func (protobuf) Name() string { return "protobuf" }
 
@@ -79,5 +79,5 @@ func (protobuf) CheckType(t reflect.Type) error {
 	if t.Kind() == reflect.Pointer && t.Implements(messageType) {
 		return nil
 	}
-	return fmt.Errorf("%w: the protobuf codec stores only pointers to generated messages, not %v", codec.ErrUnsupportedType, t)
+	return fmt.Errorf("%w %v; the protobuf codec requires a pointer to a generated message", codec.ErrUnsupportedType, t)
 }

@@ -50,12 +50,13 @@ func New(opts ...Option) (codec.Transform, error) {
 	t := &transform{threshold: DefaultThreshold, maxSize: DefaultMaxSize}
 	for _, o := range opts {
 		if o == nil {
-			return nil, errors.New("zstd: an option must not be nil")
+			return nil, errors.New("zstd: option must not be nil")
 		}
 		o(t)
 	}
 	if t.threshold < 0 || t.maxSize < 1 {
-		return nil, fmt.Errorf("zstd: a threshold of %d and a maximum of %d bytes: use at least 0 and 1", t.threshold, t.maxSize)
+		return nil, fmt.Errorf("zstd: invalid threshold %d or maximum size %d; "+
+			"the threshold must be at least 0 and the maximum at least 1", t.threshold, t.maxSize)
 	}
 	var err error
 	if t.enc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)); err != nil {
@@ -80,7 +81,7 @@ func (*transform) Name() string { return "zstd" }
 // it uncompressed.
 func (t *transform) Seal(dst, outcome, _ []byte) ([]byte, error) {
 	if len(outcome) > t.maxSize {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, len(outcome), t.maxSize)
+		return nil, fmt.Errorf("%w (%d bytes, limit %d)", ErrTooLarge, len(outcome), t.maxSize)
 	}
 	if len(outcome) >= t.threshold {
 		start := len(dst)
@@ -95,7 +96,7 @@ func (t *transform) Seal(dst, outcome, _ []byte) ([]byte, error) {
 func (t *transform) Open(dst, stored, _ []byte) ([]byte, error) {
 	switch {
 	case len(stored) == 0 || stored[0] > prefixCompressed:
-		return nil, errors.New("zstd: the outcome was not written by this package")
+		return nil, errors.New("zstd: outcome was not written by this package")
 	case stored[0] == prefixUncompressed:
 		return append(dst, stored[1:]...), nil
 	}
@@ -104,11 +105,11 @@ func (t *transform) Open(dst, stored, _ []byte) ([]byte, error) {
 		return nil, fmt.Errorf("zstd: %w", err)
 	}
 	if head.HasFCS && head.FrameContentSize > uint64(t.maxSize) { //nolint:gosec // above 0
-		return nil, fmt.Errorf("%w: %d bytes, at most %d", ErrTooLarge, head.FrameContentSize, t.maxSize)
+		return nil, fmt.Errorf("%w (%d bytes, limit %d)", ErrTooLarge, head.FrameContentSize, t.maxSize)
 	}
 	out, err := t.dec.DecodeAll(stored[1:], dst)
 	if errors.Is(err, zstd.ErrDecoderSizeExceeded) {
-		return nil, fmt.Errorf("%w: at most %d bytes", ErrTooLarge, t.maxSize)
+		return nil, fmt.Errorf("%w (limit %d bytes)", ErrTooLarge, t.maxSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("zstd: %w", err)

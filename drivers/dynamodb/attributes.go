@@ -1,12 +1,12 @@
 package idemdynamodb
 
 import (
-	"fmt"
 	"strconv"
 
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb/types"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 type attributes = map[string]types.AttributeValue
@@ -62,7 +62,7 @@ type attributeReader struct {
 // require records an error about the named attribute unless it's valid.
 func (r *attributeReader) require(name string, valid bool) {
 	if !valid && r.err == nil {
-		r.err = fmt.Errorf("%w: its %q attribute is missing or invalid", driver.ErrCorrupt, name)
+		r.err = errs.Wrapf(driver.ErrCorrupt, "corrupt record: attribute %q is missing or invalid", name)
 	}
 }
 
@@ -70,7 +70,7 @@ func (r *attributeReader) require(name string, valid bool) {
 func (r *attributeReader) header() revision {
 	layout := r.number(attrLayout)
 	if r.err == nil && layout > layoutVersion {
-		r.err = fmt.Errorf("%w: its layout is %d, and this version of idem reads %d: upgrade idem", driver.ErrNewerFormat, layout, layoutVersion)
+		r.err = errs.Wrapf(driver.ErrNewerFormat, "record has layout %d, but this version of idem supports only %d; upgrade idem", layout, layoutVersion)
 	}
 	r.require(attrLayout, layout == layoutVersion)
 

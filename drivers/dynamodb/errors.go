@@ -8,6 +8,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 const (
@@ -19,16 +20,17 @@ const (
 
 // errMaybeReplaced means that the last attempt of a write failed its condition, but an earlier attempt may have been applied
 // and then overwritten.
-var errMaybeReplaced = fmt.Errorf("idemdynamodb: %w: a reply was lost, and another call wrote the record", driver.ErrUnknown)
+var errMaybeReplaced = errs.Wrapf(driver.ErrUnknown, "idemdynamodb: write may have been applied: "+
+	"its response was lost, and another call then changed the record")
 
 // requestError wraps the error of a request to the store's table that changed nothing.
 func (s *Store) requestError(ctx context.Context, err error) error {
 	switch errorCode(err) {
 	case codeNotFound:
-		return fmt.Errorf("idemdynamodb: %w: the table %q doesn't exist in the region %q, or isn't active yet: create it as shown in %s: %w",
-			driver.ErrUnfit, s.table, s.client.Options().Region, tableDefinitionURL, err)
+		return errs.Wrapf(driver.ErrUnfit, "idemdynamodb: table %q is missing or not yet active in region %q (to create it, see %s): %w",
+			s.table, s.client.Options().Region, tableDefinitionURL, err)
 	case codeValidation:
-		return fmt.Errorf("idemdynamodb: the table %q rejected a request: compare its keys and indexes with %s: %w", s.table, tableDefinitionURL, err)
+		return fmt.Errorf("idemdynamodb: table %q rejected a request (compare its keys and indexes with %s): %w", s.table, tableDefinitionURL, err)
 	}
 	return classifyError(ctx, err)
 }
@@ -38,15 +40,15 @@ func classifyError(ctx context.Context, err error) error {
 	err = withContextError(ctx, err)
 	switch {
 	case isThrottling(err):
-		return fmt.Errorf("idemdynamodb: %w: %w", driver.ErrBusy, err)
+		return errs.Wrapf(driver.ErrBusy, "idemdynamodb: request throttled: %w", err)
 	case isConflict(err):
-		return fmt.Errorf("idemdynamodb: %w: %w", driver.ErrConflict, err)
+		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: request conflicted with another write: %w", err)
 	}
 	return fmt.Errorf("idemdynamodb: %w", err)
 }
 
 func ambiguousWriteError(ctx context.Context, err error) error {
-	return fmt.Errorf("idemdynamodb: %w: %w", driver.ErrUnknown, withContextError(ctx, err))
+	return errs.Wrapf(driver.ErrUnknown, "idemdynamodb: write may have been applied: %w", withContextError(ctx, err))
 }
 
 // partialWriteError reports a failure after an earlier write of the same call was applied. It keeps only the message of err,
@@ -93,15 +95,15 @@ func ignoreUnreadable(err error) error {
 
 func checkPayloadSize(payload []byte) error {
 	if len(payload) > maxPayloadSize {
-		return fmt.Errorf("idemdynamodb: %w: it has %d bytes, and the limit is %d: store large data elsewhere and refer to it",
-			driver.ErrTooLarge, len(payload), maxPayloadSize)
+		return errs.Wrapf(driver.ErrTooLarge, "idemdynamodb: outcome or input is too large (%d bytes, limit %d); "+
+			"store large data elsewhere and refer to it", len(payload), maxPayloadSize)
 	}
 	return nil
 }
 
 func checkLimit(limit int) error {
 	if limit < 1 {
-		return fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, limit)
+		return errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", limit)
 	}
 	return nil
 }

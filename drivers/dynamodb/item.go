@@ -1,11 +1,11 @@
 package idemdynamodb
 
 import (
-	"fmt"
 	"maps"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -132,7 +132,7 @@ func decodeItem(a attributes) (item, error) {
 
 	hasNoRecord := it.State == record.Free && it.Fence == 0 && it.End == 0 && len(it.Payload) == 0
 	if !hasNoRecord && !it.Valid() {
-		return item{revision: it.revision}, fmt.Errorf("%w: it lacks an attribute that its state requires", driver.ErrCorrupt)
+		return item{revision: it.revision}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: an attribute that its state requires is missing")
 	}
 	return it, nil
 }

@@ -2,13 +2,13 @@ package idemdynamodb
 
 import (
 	"context"
-	"fmt"
 	"net/url"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -90,7 +90,7 @@ func parseCursor(cursor string) (start attributes, err error) {
 	}
 	values, err := url.ParseQuery(cursor)
 	if err != nil || values.Get(attrPartitionKey) == "" || values.Get(attrSortKey) == "" {
-		return nil, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+		return nil, errs.Wrapf(driver.ErrInvalid, "invalid After; must be empty or a previous page's Next")
 	}
 
 	start = attributes{}

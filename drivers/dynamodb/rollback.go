@@ -3,10 +3,10 @@ package idemdynamodb
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -36,7 +36,7 @@ func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) er
 
 	err := eachParallel(tx.takeHeldItems(keep), func(h heldItem) error { return h.drop(ctx) })
 	if err != nil { // only the message is kept, because ErrUnknown would suggest a commit
-		return fmt.Errorf("idemdynamodb: %w: a duplicate may have overtaken this run: %s", driver.ErrConflict, err.Error())
+		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: a duplicate may have taken over the key: %s", err.Error())
 	}
 	return nil
 }

@@ -42,8 +42,8 @@ func (s *Store) clockWarnings(offset *clockOffset) []string {
 	default:
 		return nil
 	}
-	return []string{fmt.Sprintf("This machine's clock is more than %v %s DynamoDB's, so a function may be repeated while it's still running. "+
-		"Synchronize the clocks of all machines that use the table.", allowed, direction)}
+	return []string{fmt.Sprintf("this machine's clock is more than %v %s DynamoDB's, so a function may be repeated while it's still running; "+
+		"synchronize the clocks of all machines that use the table", allowed, direction)}
 }
 
 // serverClockAhead implements traits.Traits.ServerClockAhead. It returns 0 if the clocks may agree.

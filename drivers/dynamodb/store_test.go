@@ -18,12 +18,12 @@ func TestNewRejectsInvalidArguments(t *testing.T) {
 	client := new(dynamodb.Client)
 
 	for want, err := range map[string]error{
-		"the client must not be nil": testenv.ErrorOf(idemdynamodb.New(nil, "idem")),
-		"use 3 to 255 letters":       testenv.ErrorOf(idemdynamodb.New(client, "")),
-		"not an ARN":                 testenv.ErrorOf(idemdynamodb.New(client, "arn:aws:dynamodb:us-east-1:123456789012:table/idem")),
-		"an option must not be nil":  testenv.ErrorOf(idemdynamodb.New(client, "idem", nil)),
-		"WithClockSkew(-1s)":         testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(-time.Second))),
-		"use 0 to 1m0s":              testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(time.Hour))),
+		"client must not be nil":   testenv.ErrorOf(idemdynamodb.New(nil, "idem")),
+		"must be 3 to 255 letters": testenv.ErrorOf(idemdynamodb.New(client, "")),
+		"not an ARN":               testenv.ErrorOf(idemdynamodb.New(client, "arn:aws:dynamodb:us-east-1:123456789012:table/idem")),
+		"option must not be nil":   testenv.ErrorOf(idemdynamodb.New(client, "idem", nil)),
+		"WithClockSkew(-1s)":       testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(-time.Second))),
+		"use 0 to 1m0s":            testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(time.Hour))),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want one with %q", err, want)

@@ -2,18 +2,18 @@ package idemdynamodb
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
-var errTransactionEnded = fmt.Errorf("idemdynamodb: %w: the ExactlyOnce function of this context already returned: "+
-	"wait for its goroutines before you return", driver.ErrInvalid)
+var errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "idemdynamodb: the context's ExactlyOnce function already returned; "+
+	"wait for its goroutines before returning")
 
 // transaction collects what an ExactlyOnce call and the calls nested in it will commit. It exists only in this process.
 type transaction struct {

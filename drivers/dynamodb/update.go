@@ -2,9 +2,9 @@ package idemdynamodb
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -98,7 +98,7 @@ func updateFromGuess[Answer any](ctx context.Context, s *Store, key driver.Key, 
 		seen = &stored
 		confirmed = true
 	}
-	return none, item{}, fmt.Errorf("idemdynamodb: %w: other calls keep changing the record", driver.ErrConflict)
+	return none, item{}, errs.Wrapf(driver.ErrConflict, "idemdynamodb: other calls keep changing the record")
 }
 
 func (s *Store) readItem(ctx context.Context, id recordID) (item, error) {

@@ -30,8 +30,8 @@ func TestVerifyNamesWhatIsWrongWithTheSchema(t *testing.T) {
 		`it has the partition key "id" (S) and no sort key`: dynamo.PlainTableDefinition,
 		`the sort key "SK" (S), but needs`:                  changed(`"sk"`, `"SK"`),
 		`the sort key "due_at" (S), but needs`:              changed(`"N"`, `"S"`),
-		`lacks the global secondary index "due"`:            changed(`"due"`, `"other"`),
-		`lacks the global secondary index "unknown"`:        changed(`"unknown"`, `"other"`),
+		`is missing global secondary index "due"`:           changed(`"due"`, `"other"`),
+		`is missing global secondary index "unknown"`:       changed(`"unknown"`, `"other"`),
 		`must include the "generation" attribute`:           changed(`"generation"`, `"other"`),
 	} {
 		tab.name = tab.proxy.CreateTableFrom(t, definition)
@@ -97,10 +97,10 @@ func TestVerifyRejectsGlobalTablesThatCannotUpholdTheGuarantee(t *testing.T) {
 
 	for _, consistency := range []types.MultiRegionConsistency{"", types.MultiRegionConsistencyEventual} {
 		replicate(consistency)
-		wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "the last writer wins")
+		wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "last-writer-wins")
 	}
 	tab.changeDescription(func(d *types.TableDescription) { d.GlobalTableVersion = aws.String("2019.11.21") })
-	wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "the last writer wins")
+	wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "last-writer-wins")
 
 	replicate(types.MultiRegionConsistencyStrong)
 	testenv.Must(t, testenv.ErrorOf(tab.verify(t, driver.AtMostOnce)))

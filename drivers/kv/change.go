@@ -3,10 +3,10 @@ package idemkv
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 	"github.com/idem-go/idem/internal/wait"
 )
@@ -17,8 +17,10 @@ const maxUpdateTries = 20
 var (
 	contentionBackoff = wait.Backoff{First: 100 * time.Microsecond, Longest: 50 * time.Millisecond}
 
-	errContended              = fmt.Errorf("%w: other calls have changed the record %d times in a row: try again", driver.ErrUnknown, maxUpdateTries)
-	errRecordCreatedTooSlowly = fmt.Errorf("%w: creating the record has taken more than %v: try again", driver.ErrUnknown, maxRecordCreationTime)
+	errContended = errs.Wrapf(driver.ErrUnknown, "other calls changed the record %d times in a row, "+
+		"and the write may have been applied; try again", maxUpdateTries)
+	errRecordCreatedTooSlowly = errs.Wrapf(driver.ErrUnknown, "creating the record took more than %v, "+
+		"and the write may have been applied; try again", maxRecordCreationTime)
 )
 
 // snapshot is a record as it was read or written.
@@ -167,11 +169,11 @@ func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedReco
 
 	revision, done, err := s.backend.put(ctx, seen.id.key(), written.encode(written.nonce), seen.revision)
 	if err != nil {
-		return latest, false, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+		return latest, false, errs.Wrapf(driver.ErrUnknown, "write may have been applied: %w", err)
 	}
 	if !done {
 		if latest, err = s.readRecord(ctx, seen.id); err != nil {
-			return latest, false, fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+			return latest, false, errs.Wrapf(driver.ErrUnknown, "write may have been applied: %w", err)
 		}
 
 		// If the nonces are equal, the write has succeeded: the client has sent it twice, and has reported the second try.

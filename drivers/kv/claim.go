@@ -3,10 +3,10 @@ package idemkv
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -40,7 +40,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 
 func checkFingerprint(fingerprint []byte) error {
 	if len(fingerprint) > maxFingerprint {
-		return fmt.Errorf("%w: the fingerprint has %d bytes, but may have up to %d", driver.ErrInvalid, len(fingerprint), maxFingerprint)
+		return errs.Wrapf(driver.ErrInvalid, "fingerprint is too long (%d bytes, limit %d)", len(fingerprint), maxFingerprint)
 	}
 	return nil
 }

@@ -1,9 +1,8 @@
 package idemkv
 
 import (
-	"fmt"
-
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -133,9 +132,9 @@ func decodeRecord(id recordID, value []byte) (storedRecord, nonce, error) {
 	_, hasParent := parseID(string(r.step.parent))
 	switch {
 	case in.kind != kindRecord, !in.isAtEnd(), !r.Valid(), !hasParent && r.step != stepLink{}:
-		return storedRecord{}, nonce{}, fmt.Errorf("%w: its fields are not valid", driver.ErrCorrupt)
+		return storedRecord{}, nonce{}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: invalid fields")
 	case recordIDOf(r.key) != id:
-		return storedRecord{}, nonce{}, fmt.Errorf("%w: it belongs to another key", driver.ErrCorrupt)
+		return storedRecord{}, nonce{}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: it belongs to another key")
 	}
 	return r, in.nonce, nil
 }
@@ -155,7 +154,7 @@ func decodeEntry(value []byte) (recordID, error) {
 	}
 	id, ok := parseID(string(in.readBytes()))
 	if !ok || in.kind != kindIndexEntry || !in.isAtEnd() {
-		return "", fmt.Errorf("%w: it is no index entry", driver.ErrCorrupt)
+		return "", errs.Wrapf(driver.ErrCorrupt, "corrupt record: not an index entry")
 	}
 	return id, nil
 }

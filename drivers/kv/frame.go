@@ -2,11 +2,11 @@ package idemkv
 
 import (
 	"encoding/binary"
-	"fmt"
 	"hash/crc32"
 	"math"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -56,11 +56,12 @@ func newFrameReader(value []byte) (*frameReader, error) {
 	end := len(value) - checksumSize
 	switch {
 	case end < 1 || crc32.Checksum(value[:end], castagnoli) != binary.BigEndian.Uint32(value[end:]):
-		return nil, fmt.Errorf("%w: its checksum is wrong", driver.ErrCorrupt)
+		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: checksum mismatch")
 	case value[0] > formatVersion:
-		return nil, fmt.Errorf("%w: it has version %d, and this program knows %d: upgrade idem", driver.ErrNewerFormat, value[0], formatVersion)
+		return nil, errs.Wrapf(driver.ErrNewerFormat, "record has format version %d, but this version of idem supports only %d; upgrade idem",
+			value[0], formatVersion)
 	case value[0] < 1 || end < headerSize:
-		return nil, fmt.Errorf("%w: it has no header", driver.ErrCorrupt)
+		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: missing header")
 	}
 	return &frameReader{kind: value[1], nonce: nonce(value[2:headerSize]), fields: value[headerSize:end]}, nil
 }

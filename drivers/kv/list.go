@@ -2,10 +2,10 @@ package idemkv
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // List implements [driver.Lister]. It reads the scope's records one at a time until the page is
@@ -21,7 +21,7 @@ func (s *Store) List(ctx context.Context, p driver.ListParams) (res driver.ListR
 	if p.After != "" {
 		id, ok := parseID(p.After)
 		if !ok {
-			return res, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+			return res, errs.Wrapf(driver.ErrInvalid, "invalid After; must be empty or a previous page's Next")
 		}
 		records.after = max(records.after, id.key())
 	}

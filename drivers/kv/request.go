@@ -42,7 +42,7 @@ func (b timeLimitedBackend) get(ctx context.Context, key string) (value []byte, 
 	err = callWithTimeout(ctx, "Get", func(ctx context.Context) (err error) {
 		value, revision, err = b.backend.Get(ctx, key)
 		if err == nil && revision == "" && len(value) > 0 {
-			return errors.New("the backend has returned a value without a revision: correct the backend")
+			return errors.New("backend returned a value without a revision; fix the backend")
 		}
 		return err
 	})
@@ -74,7 +74,7 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 		}
 		for _, key := range found {
 			if !strings.HasPrefix(key, folder) {
-				return fmt.Errorf("the backend has returned a key outside of the folder %q: correct the backend", folder)
+				return fmt.Errorf("backend returned a key outside folder %q; fix the backend", folder)
 			}
 			if key > after {
 				keys = append(keys, key)

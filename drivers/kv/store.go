@@ -2,11 +2,11 @@ package idemkv
 
 import (
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 	"github.com/idem-go/idem/internal/traits"
 )
@@ -45,7 +45,7 @@ var (
 // each runs its own sweeps, and a registry can't detect that their operations may share records.
 func New(backend Backend, opts ...Option) (*Store, error) {
 	if backend == nil {
-		return nil, errors.New("idemkv: the backend must not be nil")
+		return nil, errors.New("idemkv: backend must not be nil")
 	}
 	c, err := newConfig(opts)
 	if err != nil {
@@ -93,15 +93,15 @@ func (s *Store) maxPayload() int { return s.maxValueSize - recordOverhead }
 // checkSize returns an error that wraps [driver.ErrTooLarge] if a record cannot hold the outcome or the input.
 func (s *Store) checkSize(payload []byte) error {
 	if len(payload) > s.maxPayload() {
-		return fmt.Errorf("%w: it has %d bytes, and a record holds %d: store less, or raise idemkv.WithMaxValueSize",
-			driver.ErrTooLarge, len(payload), s.maxPayload())
+		return errs.Wrapf(driver.ErrTooLarge, "outcome or input is too large (%d bytes, limit %d); store less, or raise idemkv.WithMaxValueSize",
+			len(payload), s.maxPayload())
 	}
 	return nil
 }
 
 func checkLimit(limit int) error {
 	if limit < 1 {
-		return fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, limit)
+		return errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", limit)
 	}
 	return nil
 }

@@ -53,10 +53,10 @@ func (s *Store) sweepInBackground() {
 	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()
 
-	err := errors.New("the backend has called runtime.Goexit")
+	err := errors.New("backend called runtime.Goexit")
 	defer func() {
 		if panicked := recover(); panicked != nil {
-			err = fmt.Errorf("the backend has panicked: %v", panicked)
+			err = fmt.Errorf("backend panicked: %v", panicked)
 		}
 		s.sweeper.recordResult(err)
 	}()
@@ -77,7 +77,7 @@ func (w *sweeper) recordResult(err error) {
 	w.mu.Unlock()
 
 	if repeated {
-		w.log.Logger().Warn("idemkv: sweeps keep failing, so expired records are not deleted: check the backend", slog.Any("error", err))
+		w.log.Logger().Warn("idemkv: deleting expired records keeps failing", slog.Any("error", err), slog.String("hint", "check the backend"))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // overduePurgeWarningAge is how long an entry of the expiry index must have been due before Verify warns.
@@ -17,7 +18,7 @@ const overduePurgeWarningAge = 24 * time.Hour
 // probeKeyLifetime is how long sweeps leave the key of checkRevisions alone.
 const probeKeyLifetime = time.Hour
 
-var errCreateRefused = errors.New("idemkv: the backend refuses to create a key that does not exist: test it with package kvtest")
+var errCreateRefused = errors.New("idemkv: backend refused to create a new key; test it with package kvtest")
 
 // Verify implements [driver.Verifier]. It tests the backend by writing and deleting two keys, and
 // returns an error wrapping [driver.ErrUnfit] if the backend doesn't compare revisions when
@@ -34,15 +35,15 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 		return res, err
 	}
 	if kind == revisionsAreReused {
-		res.Warnings = append(res.Warnings, "The revisions of the backend start again after a deletion, so each expired record leaves "+
-			"a small marker for ever. To have records deleted, let the backend compare the value itself, or a random revision.")
+		res.Warnings = append(res.Warnings, "the backend reuses revisions after a deletion, so each expired record leaves a small marker forever; "+
+			"to avoid that, have the backend compare the value itself or use random revisions")
 	}
 
 	s.sweeper.mu.Lock()
 	failure := s.sweeper.lastErr
 	s.sweeper.mu.Unlock()
 	if failure != nil {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("The last sweep for expired records has failed: %v.", failure))
+		res.Warnings = append(res.Warnings, fmt.Sprintf("the last sweep for expired records failed: %v", failure))
 	}
 
 	first, err := s.backend.scanPage(ctx, expiryFolder, expiryFolder, 1)
@@ -50,8 +51,8 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 		return driver.VerifyResult{}, err
 	}
 	if len(first) > 0 && s.now().Reached(entryDueTime(first[0]).Add(toClockSpan(overduePurgeWarningAge))) {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("The index entry %s has been due for more than a day. Call Purge. "+
-			"If the entry stays, it or its record is damaged, or has a newer format.", first[0]))
+		res.Warnings = append(res.Warnings, fmt.Sprintf("index entry %s is more than a day overdue; "+
+			"call Purge, and if the entry remains, it or its record is corrupt or has a newer format", first[0]))
 	}
 	return res, nil
 }
@@ -107,7 +108,7 @@ func (s *Store) createAndDeleteProbeKey(ctx context.Context, key string) (revisi
 		return "", err
 	}
 	if !bytes.Equal(got, value) {
-		return "", unfitBackendError("does not return the value that has created a key")
+		return "", unfitBackendError("did not return the value that a key was created with")
 	}
 	_, err = s.backend.delete(ctx, key, revision)
 	return revision, err
@@ -138,24 +139,24 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 		return revision, err
 	}
 
-	outdated, err := expect(put(first, ""), first, "does not return the value that has created a key")
+	outdated, err := expect(put(first, ""), first, "did not return the value that a key was created with")
 	if err != nil {
 		return err
 	}
-	current, err := expect(put(second, outdated), second, "does not replace a value that has the given revision")
+	current, err := expect(put(second, outdated), second, "did not replace a value despite a matching revision")
 	if err != nil {
 		return err
 	}
-	if _, err := expect(put(newProbeValue(), outdated), second, "replaces a value although the revision is outdated"); err != nil {
+	if _, err := expect(put(newProbeValue(), outdated), second, "replaced a value despite an outdated revision"); err != nil {
 		return err
 	}
-	if _, err := expect(remove(outdated), second, "deletes a key although the revision is outdated"); err != nil {
+	if _, err := expect(remove(outdated), second, "deleted a key despite an outdated revision"); err != nil {
 		return err
 	}
-	if _, err := expect(remove(current), nil, "does not delete a key that has the given revision"); err != nil {
+	if _, err := expect(remove(current), nil, "did not delete a key despite a matching revision"); err != nil {
 		return err
 	}
-	_, err = expect(put(newProbeValue(), current), nil, "writes with the revision of a key that was deleted")
+	_, err = expect(put(newProbeValue(), current), nil, "accepted a write with a deleted key's revision")
 	return err
 }
 
@@ -163,5 +164,5 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 func newProbeValue() []byte { return encodeEntry(recordID(strings.Repeat("0", idLength))) }
 
 func unfitBackendError(mistake string) error {
-	return fmt.Errorf("%w: the backend %s: test it with package kvtest", driver.ErrUnfit, mistake)
+	return errs.Wrapf(driver.ErrUnfit, "idemkv: backend %s; test it with package kvtest", mistake)
 }

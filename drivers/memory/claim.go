@@ -2,9 +2,9 @@ package idemmemory
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -35,4 +35,4 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (res driver.Cla
 	return claimed.Answer, err
 }
 
-var errFull = fmt.Errorf("%w: the store is full of records that it must keep: raise WithMaxRecords, or shorten WithRetention", driver.ErrBusy)
+var errFull = errs.Wrapf(driver.ErrBusy, "memory store is full of records that it cannot evict; raise WithMaxRecords or shorten WithRetention")

@@ -2,11 +2,11 @@ package idemmemory
 
 import (
 	"context"
-	"fmt"
 	"math/bits"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -129,7 +129,7 @@ func (s *Store) purge(c record.Clock, limit int) (res driver.PurgeResult) {
 // Purge implements [driver.Purger]. It may keep a record or an outcome past its expiry, by up to an eighth of its lifetime.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeResult, error) {
 	if p.Limit < 1 {
-		return driver.PurgeResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
+		return driver.PurgeResult{}, errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", p.Limit)
 	}
 	if err := ctx.Err(); err != nil {
 		return driver.PurgeResult{}, err

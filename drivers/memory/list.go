@@ -3,12 +3,12 @@ package idemmemory
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -16,13 +16,13 @@ import (
 // the requested scope, or the whole store if no scope is given.
 func (s *Store) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
 	if p.Limit < 1 {
-		return driver.ListResult{}, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
+		return driver.ListResult{}, errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", p.Limit)
 	}
 	var from driver.Key
 	if p.After != "" {
 		var ok bool
 		if from, ok = parseKey(p.After); !ok {
-			return driver.ListResult{}, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+			return driver.ListResult{}, errs.Wrapf(driver.ErrInvalid, "invalid After; must be empty or a previous page's Next")
 		}
 	}
 	if err := ctx.Err(); err != nil {

@@ -41,7 +41,7 @@ func (f optionFunc) apply(s *Store) error { return f(s) }
 func WithMaxRecords(n int) Option {
 	return optionFunc(func(s *Store) error {
 		if n < 1 {
-			return fmt.Errorf("idemmemory: WithMaxRecords(%d): use 1 or more", n)
+			return fmt.Errorf("idemmemory: invalid WithMaxRecords(%d); must be at least 1", n)
 		}
 		s.maxRecords = n
 		return nil
@@ -89,7 +89,7 @@ func New(opts ...Option) (*Store, error) {
 	}
 	for _, o := range opts {
 		if o == nil {
-			return nil, errors.New("idemmemory: an option must not be nil")
+			return nil, errors.New("idemmemory: option must not be nil")
 		}
 		if err := o.apply(s); err != nil {
 			return nil, err

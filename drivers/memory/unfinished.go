@@ -2,16 +2,16 @@ package idemmemory
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
 // Unfinished implements [driver.Resumer].
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if p.Limit < 1 {
-		return res, fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, p.Limit)
+		return res, errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", p.Limit)
 	}
 	if err := ctx.Err(); err != nil {
 		return res, err

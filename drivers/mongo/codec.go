@@ -43,13 +43,13 @@ func (c bsonCodec) Append(dst []byte, v any) ([]byte, error) {
 			return append(dst, data...), nil
 		}
 	}
-	return nil, fmt.Errorf("idemmongo: BSON would change this %v: return a struct, and use the default codec", t)
+	return nil, fmt.Errorf("idemmongo: %v value does not survive a BSON round trip; return a struct and use the default codec", t)
 }
 
 func (bsonCodec) Decode(data []byte, v any) error {
 	document := bson.Raw(data)
 	if document.Validate() != nil || int64(binary.LittleEndian.Uint32(data)) != int64(len(data)) {
-		return errors.New("idemmongo: the data is not one BSON document")
+		return errors.New("idemmongo: data is not a single BSON document")
 	}
 
 	decoder := bson.NewDecoder(bson.NewDocumentReader(bytes.NewReader(document)))

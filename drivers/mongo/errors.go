@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // See https://www.mongodb.com/docs/manual/reference/error-codes/.
@@ -35,14 +36,14 @@ func wrapError(ctx context.Context, method string, err error) error {
 
 func checkLimit(limit int) error {
 	if limit < 1 {
-		return fmt.Errorf("%w: Limit is %d, but must be above 0", driver.ErrInvalid, limit)
+		return errs.Wrapf(driver.ErrInvalid, "invalid Limit %d; must be at least 1", limit)
 	}
 	return nil
 }
 
 func checkSize(data []byte) error {
 	if len(data) > maxPayloadSize {
-		return fmt.Errorf("%w: %d bytes, but a document has room for %d", driver.ErrTooLarge, len(data), maxPayloadSize)
+		return errs.Wrapf(driver.ErrTooLarge, "outcome or input is too large for a document (%d bytes, limit %d)", len(data), maxPayloadSize)
 	}
 	return nil
 }
@@ -87,8 +88,8 @@ func isAlreadyAbortedError(err error) bool {
 	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
 }
 
-var errAbortedByServer = errors.New("the server has aborted the transaction: return the errors of your commands from the function, " +
-	"and finish within transactionLifetimeLimitSeconds (60 by default)")
+var errAbortedByServer = errors.New("the server aborted the transaction (return every command's error from the function, " +
+	"and finish within transactionLifetimeLimitSeconds, which defaults to 60)")
 
 // classifyTxError adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
 // TransientTransactionError is not enough, because timeouts and the commands after an ignored error have that label too.
@@ -101,7 +102,7 @@ func classifyTxError(err error) error {
 	case mongo.IsTimeout(err), errors.Is(err, context.Canceled):
 		return err
 	case hasLabel(err, labelTransient):
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+		return errs.Wrapf(driver.ErrConflict, "transient transaction error: %w", err)
 	}
 	return err
 }

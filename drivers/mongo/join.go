@@ -9,16 +9,17 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // sessionLockTimeout limits the wait for other calls in the transaction, because one of them may be waiting for this call.
 const sessionLockTimeout = 10 * time.Second
 
 var (
-	errSessionBusy      = fmt.Errorf("%w: another call runs in the transaction: give a nested call the context of its own caller", driver.ErrBusy)
-	errTransactionEnded = fmt.Errorf("%w: the transaction of the context has ended: wait for all calls before you end it", driver.ErrInvalid)
-	errPanicked         = errors.New("the function has panicked")
-	errJoinedCallFailed = errors.New("a call that has joined the transaction has failed, and MongoDB cannot undo that call alone: return its error")
+	errSessionBusy      = errs.Wrapf(driver.ErrBusy, "another call is using the transaction; pass a nested call its direct caller's context")
+	errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "the context's transaction already ended; wait for all calls before ending it")
+	errPanicked         = errors.New("the function panicked")
+	errJoinedCallFailed = errors.New("a nested call failed, and MongoDB cannot roll back only that call (return its error from the function)")
 )
 
 // joinTransaction runs fn in the transaction of outer. If the call fails, so does the transaction.
@@ -101,7 +102,7 @@ func (tx *transaction) mergeJoinedFailure(err error) error {
 	case err == nil:
 		return fmt.Errorf("%w: %w", errJoinedCallFailed, *joined)
 	case errors.Is(*joined, driver.ErrConflict) && !errors.Is(err, driver.ErrConflict):
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+		return errs.Wrapf(driver.ErrConflict, "transient transaction error in a nested call: %w", err)
 	}
 	return err
 }

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
-	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Inspect implements [driver.Inspector].
@@ -62,7 +62,7 @@ func pageIDFilter(p driver.ListParams) (bson.D, error) {
 	if p.After != "" {
 		document, err := base64.RawURLEncoding.DecodeString(p.After)
 		if err != nil || bson.Raw(document).Validate() != nil || bson.Unmarshal(document, &from) != nil {
-			return nil, fmt.Errorf("%w: After must be empty or the Next of another page", driver.ErrInvalid)
+			return nil, errs.Wrapf(driver.ErrInvalid, "invalid After; must be empty or a previous page's Next")
 		}
 	}
 

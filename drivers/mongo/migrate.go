@@ -81,7 +81,7 @@ func (s *Store) isEmpty(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	if err == nil && first.Lookup(fieldID, "scope").Type != bson.TypeBinary {
-		err = fmt.Errorf("the collection %q has documents that are not records of idem: choose another with WithCollection", s.namespace())
+		err = fmt.Errorf("collection %q contains documents that are not idem records; choose another with WithCollection", s.namespace())
 	}
 	return false, err
 }

@@ -1,12 +1,12 @@
 package idemmongo
 
 import (
-	"fmt"
 	"math/rand/v2"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -110,12 +110,12 @@ func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
 
 	var d stored
 	if err := bson.Unmarshal(document, &d); err != nil {
-		return nil, fmt.Errorf("%w: a field has the wrong type", driver.ErrCorrupt) // err can quote the value
+		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: a field has the wrong type") // err can quote the value
 	}
 	e := &recordSnapshot{Record: d.record(), id: d.ID, revision: d.Revision, step: d.Step, reviewAt: d.ReviewAt}
 	lacksOutcome := d.State == driver.StateCompleted && len(d.Outcome) == 0 // see erasedOutcome
 	if d.Layout != layoutVersion || d.Revision == 0 || lacksOutcome || !e.Valid() {
-		return nil, fmt.Errorf("%w: a field is missing or out of range", driver.ErrCorrupt)
+		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: a field is missing or out of range")
 	}
 
 	// The server may have read its clock before another call wrote the record.

@@ -4,18 +4,18 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
 var _ driver.Scheduler = (*Store)(nil)
 
-var errOtherTransaction = fmt.Errorf("%w: the transaction of the context was not begun with the client of this store: "+
-	"give Later an operation on the store of the ExactlyOnce operation", driver.ErrInvalid)
+var errOtherTransaction = errs.Wrapf(driver.ErrInvalid, "the job's store cannot join the current transaction, "+
+	"which was started on another client; pass Later an operation that uses the transaction's store")
 
 // Schedule implements [driver.Scheduler]. If it fails, so does the transaction.
 func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.ClaimResult, err error) {

@@ -3,12 +3,12 @@ package idemmongo
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // serverInfo describes what the client is connected to.
@@ -30,8 +30,8 @@ var (
 	commandArrivalTimeExpr = doc("$toDate", "$$NOW")
 )
 
-var errStandalone = fmt.Errorf("%w: the server is not a member of a replica set, so it has no transactions: "+
-	"start it with --replSet NAME and run rs.initiate(); one member is enough", driver.ErrUnfit)
+var errStandalone = errs.Wrapf(driver.ErrUnfit, "transactions require a replica set, but the server is standalone; "+
+	"start it with --replSet NAME and run rs.initiate() (one member is enough)")
 
 // describeServer queries the server's role, and whether it supports $currentDate.
 func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {

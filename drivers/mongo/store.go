@@ -112,12 +112,12 @@ func Open(ctx context.Context, db *mongo.Database, opts ...Option) (*Store, erro
 // if another program calls [Store.Migrate].
 func New(db *mongo.Database, opts ...Option) (*Store, error) {
 	if db == nil {
-		return nil, errors.New(`idemmongo: the database must not be nil: pass client.Database("NAME")`)
+		return nil, errors.New(`idemmongo: database must not be nil; pass client.Database("NAME")`)
 	}
 	c := config{collection: DefaultCollection}
 	for _, o := range opts {
 		if o == nil {
-			return nil, errors.New("idemmongo: an option must not be nil")
+			return nil, errors.New("idemmongo: option must not be nil")
 		}
 		o.apply(&c)
 	}
@@ -137,10 +137,10 @@ func New(db *mongo.Database, opts ...Option) (*Store, error) {
 func checkNames(database, collection string) error {
 	switch database {
 	case "", "admin", "config", "local":
-		return fmt.Errorf("idemmongo: the database %q cannot have transactions: use the database of your application", database)
+		return fmt.Errorf("idemmongo: database %q does not support transactions; use your application's database", database)
 	}
 	if collection == "" || strings.ContainsAny(collection, "$\x00") || strings.HasPrefix(collection, "system.") {
-		return fmt.Errorf(`idemmongo: WithCollection: %q is not valid: write a name such as %q, without "$" or "system."`,
+		return fmt.Errorf(`idemmongo: invalid WithCollection(%q); use a name such as %q, without "$" or a "system." prefix`,
 			collection, DefaultCollection)
 	}
 	return nil

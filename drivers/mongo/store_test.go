@@ -28,7 +28,7 @@ func TestBadArgumentsAreRefusedWithAdvice(t *testing.T) {
 	_, err = idemmongo.New(a.db, nil)
 	wantText(t, err, "must not be nil")
 	_, err = idemmongo.New(a.db.Client().Database("local"))
-	wantText(t, err, "database of your application")
+	wantText(t, err, "your application's database")
 
 	for _, name := range []string{"", "a$b", "system.records", "effects"} {
 		_, err = idemmongo.Open(t.Context(), a.db, idemmongo.WithCollection(name))

@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/record"
 )
 
@@ -156,7 +157,7 @@ func (q queryRunner) completeInTransaction(
 		return driver.CompleteResult{}, err
 	}
 	if c.Key != p.Key || c.Token != p.Token {
-		return driver.CompleteResult{}, fmt.Errorf("%w: the key and the token of the completion must be those of the claim", driver.ErrInvalid)
+		return driver.CompleteResult{}, errs.Wrapf(driver.ErrInvalid, "completion's key and token must match the claim's")
 	}
 
 	var res driver.CompleteResult
@@ -183,20 +184,19 @@ func (tx *transaction) commit(ctx context.Context) error {
 		case err == nil:
 			return nil
 		case hasCode(err, codeNotInTransaction):
-			return fmt.Errorf("%w: a transaction across shards cannot create collections or indexes: call CreateCollection first: %w",
-				driver.ErrInvalid, err)
+			return errs.Wrapf(driver.ErrInvalid, "a cross-shard transaction cannot create collections or indexes (call CreateCollection first): %w", err)
 		case hasLabel(err, "UnknownTransactionCommitResult"):
 			if waitBeforeRetry(ctx, try) {
 				continue
 			}
 		case hasLabel(err, labelTransient) && !mongo.IsTimeout(err):
-			return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+			return errs.Wrapf(driver.ErrConflict, "the transaction was not committed: %w", err)
 		}
-		return fmt.Errorf("%w: %w", driver.ErrUnknown, err)
+		return errs.Wrapf(driver.ErrUnknown, "the transaction may have been committed: %w", err)
 	}
 }
 
-var errTxEndedByFunction = fmt.Errorf("%w: the function has committed or aborted its transaction: leave that to idem", driver.ErrInvalid)
+var errTxEndedByFunction = errs.Wrapf(driver.ErrInvalid, "the function committed or aborted its own transaction; leave that to idem")
 
 // handleTxEndedByFunction is called if the function has itself committed or aborted the transaction. failure is the error that the
 // function returned, or nil. If the function has committed, handleTxEndedByFunction stores the outcome, or after a failure marks

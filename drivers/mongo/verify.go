@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // findings is the result of a check.
@@ -64,7 +65,8 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 		}
 		f, err := c.check(ctx)
 		if isCommandForbidden(err) {
-			f = warningFinding("This client may not read " + c.subject + ". Verify once as a user with the roles read and clusterMonitor, without apiStrict.")
+			f = warningFinding("this client is not allowed to check " + c.subject + "; run Verify once as a user with the read and clusterMonitor " +
+				"roles, without apiStrict")
 		} else if err != nil {
 			return res, wrapError(ctx, "verify "+c.subject, err)
 		}
@@ -74,7 +76,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 
 	res.Warnings = all.warnings
 	if len(all.faults) > 0 {
-		return res, fmt.Errorf("idemmongo: %q: %w: %s", s.namespace(), driver.ErrUnfit, strings.Join(all.faults, "; "))
+		return res, errs.Wrapf(driver.ErrUnfit, "idemmongo: verify %q: %s", s.namespace(), strings.Join(all.faults, "; "))
 	}
 	return res, nil
 }
@@ -82,13 +84,13 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 func (s *serverInfo) check() findings {
 	switch {
 	case !s.Writable:
-		return faultFinding("the server is not the primary: remove directConnection from the URL")
+		return faultFinding("the server is not the primary; remove directConnection from the URL")
 	case s.isRouter() && !s.hasCurrentDate:
-		return warningFinding("The clocks of the routers decide when leases and outcomes expire, so a router that is ahead ends them early. " +
-			"Keep the clocks synchronised, or use MongoDB 8.3 without apiStrict, where the shard's clock decides.")
+		return warningFinding("leases and outcomes expire early if a router's clock is ahead; " +
+			"keep the routers' clocks synchronized, or use MongoDB 8.3 without apiStrict, which uses the shard's clock")
 	case len(s.Arbiters) > 0:
-		return warningFinding("The replica set has an arbiter, so no call may find a majority while one member is down. " +
-			"Replace the arbiter with a member that has data.")
+		return warningFinding("the replica set has an arbiter, so calls may be unable to reach a majority while one member is down; " +
+			"replace the arbiter with a data-bearing member")
 	}
 	return findings{}
 }
@@ -99,7 +101,7 @@ func (s *Store) checkCollection(ctx context.Context) (findings, error) {
 		return findings{}, err
 	}
 	if capped, _ := collections[0].Options.Lookup("capped").BooleanOK(); capped || collections[0].Type != "collection" {
-		return faultFinding("the collection is capped or a time series, so it can lose or repeat records: let Migrate create another"), nil
+		return faultFinding("a capped or time series collection can lose or duplicate records; have Migrate create a new collection"), nil
 	}
 	return findings{}, nil
 }
@@ -111,11 +113,11 @@ func (s *Store) checkIndexes(ctx context.Context) (findings, error) {
 	}
 	for _, i := range present {
 		if i.ExpireAfterSeconds != nil && i.KeysDocument.Lookup(fieldDeleteAt).IsZero() {
-			return faultFinding(fmt.Sprintf("the TTL index %q deletes records that are still needed: drop it, and use WithRetention", i.Name)), nil
+			return faultFinding(fmt.Sprintf("TTL index %q deletes records that are still needed; drop it and use WithRetention", i.Name)), nil
 		}
 	}
 	if len(missingIndexes(present)) > 0 {
-		return faultFinding("the collection or one of its indexes is missing: call Migrate, or run `idem migrate`"), nil
+		return faultFinding("the collection or one of its indexes is missing; call Migrate or run idem migrate"), nil
 	}
 	return findings{}, nil
 }
@@ -131,11 +133,11 @@ func (s *Store) checkShardKey(ctx context.Context) (findings, error) {
 
 	switch {
 	case errors.Is(err, mongo.ErrNoDocuments), sharding.Unsplittable:
-		return warningFinding(`All records are on one shard. Create the index {_id: "hashed"}, and run sh.shardCollection` + arguments + "."), nil
+		return warningFinding(`all records are on one shard; create the index {_id: "hashed"} and run sh.shardCollection` + arguments), nil
 	case err != nil:
 		return findings{}, err
 	case len(sharding.Key) != 1 || sharding.Key[0].Key != fieldID:
-		return faultFinding("the shard key is not _id, so two shards can each grant a key: run sh.reshardCollection" + arguments), nil
+		return faultFinding("the shard key is not _id, so two shards can both grant a claim on the same key; run sh.reshardCollection" + arguments), nil
 	}
 	return findings{}, nil
 }
@@ -146,7 +148,7 @@ func (s *Store) checkJournal(ctx context.Context) (findings, error) {
 		return findings{}, err
 	}
 	if journaled, set := reply.Lookup("config", "writeConcernMajorityJournalDefault").BooleanOK(); set && !journaled {
-		return faultFinding("a power failure can undo acknowledged writes: set writeConcernMajorityJournalDefault to true"), nil
+		return faultFinding("a power failure can undo acknowledged writes; set writeConcernMajorityJournalDefault to true"), nil
 	}
 	return findings{}, nil
 }
@@ -154,11 +156,11 @@ func (s *Store) checkJournal(ctx context.Context) (findings, error) {
 // checkWriteConcern warns unless the application's own write concern is majority. That write concern applies to the writes of
 // AtLeastOnce and AtMostOnce functions, and to the commit of a transaction that a call has joined.
 func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
-	const danger = " is not majority, so a failover can undo the application's own writes after a call has succeeded. Add w=majority to the URL."
+	const danger = " is not majority, so a failover can undo your application's writes after a call succeeds; add w=majority to the URL"
 
 	if w := writeConcernOf(s.appDatabase); w.IsValid() {
 		if w.String() != majorityConcern {
-			return warningFinding("The write concern of the client" + danger), nil
+			return warningFinding("the client's write concern" + danger), nil
 		}
 		return findings{}, nil
 	}
@@ -168,7 +170,7 @@ func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 		return findings{}, err
 	}
 	if w, _ := reply.Lookup("defaultWriteConcern", "w").StringValueOK(); w != majorityConcern {
-		return warningFinding("The default write concern" + danger), nil
+		return warningFinding("the default write concern" + danger), nil
 	}
 	return findings{}, nil
 }

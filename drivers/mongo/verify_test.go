@@ -40,7 +40,7 @@ func TestVerifyRefusesACollectionThatCannotKeepRecords(t *testing.T) {
 	a.wantUnfit("absent", "call Migrate")
 
 	testenv.Must(t, a.db.CreateCollection(t.Context(), "capped", options.CreateCollection().SetCapped(true).SetSizeInBytes(4096)))
-	a.wantUnfit("capped", "is capped")
+	a.wantUnfit("capped", "a capped or time series collection")
 
 	_, err := a.store.Records().Indexes().CreateOne(t.Context(), mongo.IndexModel{
 		Keys: bson.M{"claimedAt": 1}, Options: options.Index().SetExpireAfterSeconds(60),
@@ -79,5 +79,5 @@ func TestVerifyWarnsOfRoutersWhoseClocksDecide(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "it needs routers")
 	withoutCurrentDate := options.ServerAPI(options.ServerAPIVersion1).SetStrict(true)
-	newApp(t, at(t, testenv.MongoSharded).SetServerAPIOptions(withoutCurrentDate)).wantWarning("clocks of the routers")
+	newApp(t, at(t, testenv.MongoSharded).SetServerAPIOptions(withoutCurrentDate)).wantWarning("routers' clocks")
 }

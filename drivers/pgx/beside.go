@@ -3,11 +3,11 @@ package idempgx
 import (
 	"context"
 	sqldriver "database/sql/driver"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // RefuseBesideTransaction is a hook for a pool configuration's PrepareConn field:
@@ -31,8 +31,8 @@ func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err e
 	return true, nil
 }
 
-var errOutsideTransaction = fmt.Errorf("idempgx: %w: the statement was sent to the pool, although its context carries a transaction: "+
-	"send it to idempgx.Tx(ctx)", driver.ErrInvalid)
+var errOutsideTransaction = errs.Wrapf(driver.ErrInvalid, "idempgx: statement was sent to the pool although its context has a transaction; "+
+	"use idempgx.Tx(ctx)")
 
 // withoutCallerTx returns the context in which the store takes a connection for itself. The context hides the caller's
 // transaction from [RefuseBesideTransaction], because the store may need a second connection while a transaction is open, for

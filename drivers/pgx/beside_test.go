@@ -79,7 +79,7 @@ func TestFunctionThatWaitsForItsOwnConnectionIsTold(t *testing.T) {
 	go func() {
 		defer cancel()
 		for line := range logged {
-			if strings.Contains(line, "they wait for each other") {
+			if strings.Contains(line, "outside their transactions wait for each other") {
 				return
 			}
 		}

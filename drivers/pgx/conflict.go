@@ -60,7 +60,7 @@ func (t conflictTrackingTx) Prepare(ctx context.Context, name, text string) (*pg
 func (t conflictTrackingTx) LargeObjects() pgx.LargeObjects {
 	// pgx.LargeObjects is a struct whose methods cannot be made to fail, and they would use another caller's connection.
 	if t.state.endedByBatch.Load() {
-		panic("idempgx: LargeObjects was called after the transaction had ended: use it only until your function returns")
+		panic("idempgx: LargeObjects called after the transaction ended; use it only before your function returns")
 	}
 	t.state.usedLargeObjects.Store(true)
 	return t.Tx.LargeObjects()

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	sqldriver "database/sql/driver"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // nativePool implements [idemsql.NativePool].
@@ -57,7 +57,7 @@ func txOptions(o *sql.TxOptions) (pgx.TxOptions, error) {
 	}
 	level, known := isolationLevels[o.Isolation]
 	if !known {
-		return pgx.TxOptions{}, fmt.Errorf("%w: PostgreSQL does not have the isolation level %v", driver.ErrInvalid, o.Isolation)
+		return pgx.TxOptions{}, errs.Wrapf(driver.ErrInvalid, "PostgreSQL does not support isolation level %v", o.Isolation)
 	}
 	return pgx.TxOptions{IsoLevel: level}, nil
 }

@@ -10,7 +10,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Store is an [idemsql.Store] that uses pgx transactions. It's safe for concurrent use.
@@ -42,7 +42,7 @@ type storeConstructor func(context.Context, *sql.DB, ...idemsql.Option) (*idemsq
 
 func open(ctx context.Context, pool *pgxpool.Pool, opts []idemsql.Option, construct storeConstructor) (*Store, error) {
 	if pool == nil {
-		return nil, errors.New("idempgx: the pool is nil: open one with pgxpool.New")
+		return nil, errors.New("idempgx: pool must not be nil; create one with pgxpool.New")
 	}
 
 	// The pool's default_query_exec_mode decides whether statements are prepared.
@@ -72,7 +72,7 @@ func (s *Store) Close() error { return s.db.Close() }
 // store's pool, like [idemsql.Store.Join]. It panics if tx is nil.
 func (s *Store) Join(ctx context.Context, tx pgx.Tx) context.Context {
 	if tx == nil {
-		panic("idempgx: Join: the transaction must not be nil")
+		panic("idempgx: Join: transaction must not be nil")
 	}
 	if lent, ok := tx.(noCommitTx); ok {
 		return s.JoinNative(ctx, lent.native)
@@ -109,12 +109,11 @@ func InTx[T any](fn func(ctx context.Context, tx pgx.Tx) (T, error)) func(contex
 
 // These errors report mistakes in the program, so they are never stored as outcomes.
 var (
-	errNoTransaction = fmt.Errorf("idempgx: %w: the context carries no transaction: "+
-		"use InTx with an ExactlyOnce operation on a store of this package", driver.ErrInvalid)
-	errCommitByFunction = fmt.Errorf("idempgx: %w: the function must not commit its transaction: "+
-		"idem does that when the function has returned", driver.ErrInvalid)
-	errTxBusy = fmt.Errorf("idempgx: %w: the transaction is still in use: "+
-		"close all rows and batch results before you return or call idem", driver.ErrInvalid)
+	errNoTransaction = errs.Wrapf(driver.ErrInvalid, "idempgx: context has no transaction; "+
+		"use InTx with an ExactlyOnce operation on an idempgx store")
+	errCommitByFunction = errs.Wrapf(driver.ErrInvalid, "idempgx: the function must not call Commit; idem commits after the function returns")
+	errTxBusy           = errs.Wrapf(driver.ErrInvalid, "idempgx: transaction is still in use; "+
+		"close all rows and batch results before you return or call idem")
 )
 
 // noCommitTx is a transaction that its user cannot commit.

@@ -136,13 +136,13 @@ func TestMisusedTransactionIsExplainedAndRolledBack(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	for want, misuse := range map[string]func(pgx.Tx, context.Context) error{
-		"must not commit": pgx.Tx.Commit,
-		"rolled it back":  pgx.Tx.Rollback,
+		"must not call Commit":            pgx.Tx.Commit,
+		"rolled back its own transaction": pgx.Tx.Rollback,
 		"close all rows": func(tx pgx.Tx, ctx context.Context) error {
 			_, err := tx.Query(ctx, "SELECT 1") //nolint:gocritic,sqlclosecheck // the mistake under test
 			return err
 		},
-		"return the errors of your statements": func(tx pgx.Tx, ctx context.Context) error {
+		"return every statement's error": func(tx pgx.Tx, ctx context.Context) error {
 			_, _ = tx.Exec(ctx, "SELECT 1/0")
 			return nil
 		},

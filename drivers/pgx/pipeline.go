@@ -84,8 +84,8 @@ func (t *pipelinedTx) Query(ctx context.Context, text string, args []any, row fu
 }
 
 var (
-	errBatchReturnedNoTx     = errors.New("idempgx: this version of pgx has begun a transaction, and has not returned it")
-	errConnBrokenDuringBegin = errors.New("idempgx: the connection broke while the transaction began")
+	errBatchReturnedNoTx     = errors.New("idempgx: this version of pgx began a transaction but did not return it")
+	errConnBrokenDuringBegin = errors.New("idempgx: connection lost while beginning the transaction")
 )
 
 func (t *pipelinedTx) Commit(ctx context.Context) error {

@@ -2,11 +2,11 @@ package idemredis
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Claim implements [driver.Driver].
@@ -24,9 +24,9 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 func checkClaim(p *driver.ClaimParams) error {
 	switch {
 	case len(p.Fingerprint) > math.MaxUint16:
-		return invalidParamsf("the fingerprint has %d bytes, but may have up to %d", len(p.Fingerprint), math.MaxUint16)
+		return invalidParamsf("fingerprint is too long (%d bytes, limit %d)", len(p.Fingerprint), math.MaxUint16)
 	case p.Format > math.MaxInt32:
-		return invalidParamsf("the format is %d, but may be up to %d", p.Format, math.MaxInt32)
+		return invalidParamsf("invalid Format %d; must be at most %d", p.Format, math.MaxInt32)
 	}
 	return p.Validate()
 }
@@ -85,7 +85,7 @@ func parseClaimResult(a scriptReply, err error, p *driver.ClaimParams) (driver.C
 	r, ok := decodeRecord(a.bytesAt(2))
 	now, until := a.intAt(0), a.intAt(1)
 	if !ok {
-		return driver.ClaimResult{}, wrapError("claim", fmt.Errorf("%w: the answer of the script contains no record", driver.ErrCorrupt))
+		return driver.ClaimResult{}, wrapError("claim", errs.Wrapf(driver.ErrCorrupt, "corrupt record: the script's reply contains no record"))
 	}
 	res := r.toClaimResult(verdictToDecision(a.verdict), p)
 	res.DecidedAt = microsToTime(now)

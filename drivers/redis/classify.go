@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 )
 
@@ -12,11 +13,11 @@ import (
 func wrapError(operation string, err error) error {
 	switch failure.Redis(err) {
 	case failure.Refused:
-		err = fmt.Errorf("%w: %w", driver.ErrConflict, err)
+		err = errs.Wrapf(driver.ErrConflict, "temporarily rejected: %w", err)
 	case failure.Full:
-		err = fmt.Errorf("%w: %w", driver.ErrBusy, err)
+		err = errs.Wrapf(driver.ErrBusy, "server cannot accept writes: %w", err)
 	case failure.TooLarge:
-		err = fmt.Errorf("%w: %w", driver.ErrTooLarge, err)
+		err = errs.Wrapf(driver.ErrTooLarge, "data is too large: %w", err)
 	default:
 	}
 	return fmt.Errorf("idemredis: %s: %w", operation, err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 const (
@@ -118,7 +119,7 @@ func (s *Store) checkWaitReplies(replies []Reply) error {
 			return fmt.Errorf("waiting for replicas: %w", err)
 		}
 		if n, _ := replies[0].Value.(int64); n < int64(s.waitReplicas) {
-			return fmt.Errorf("%d of %d replicas confirmed the claim within %v", n, s.waitReplicas, s.waitTimeout)
+			return fmt.Errorf("only %d of %d replicas confirmed the claim within %v", n, s.waitReplicas, s.waitTimeout)
 		}
 	}
 	if s.waitAOF {
@@ -127,7 +128,7 @@ func (s *Store) checkWaitReplies(replies []Reply) error {
 			return fmt.Errorf("waiting for the append-only file: %w", reply.Err)
 		}
 		if disks := asList(reply.Value); len(disks) == 0 || disks[0] == int64(0) {
-			return fmt.Errorf("the claim was not in the append-only file within %v", s.waitTimeout)
+			return fmt.Errorf("the claim did not reach the append-only file within %v", s.waitTimeout)
 		}
 	}
 	return nil
@@ -152,9 +153,9 @@ func (s *Store) undoClaim(ctx context.Context, p *driver.ClaimParams, granted *d
 		})
 	}
 	if err != nil {
-		return opaqueErrorf("idemredis: claim: it was not confirmed (%v), and could not be released (%v)", cause, err)
+		return opaqueErrorf("idemredis: claim: could not confirm the claim (%v) or release it (%v)", cause, err)
 	}
-	return fmt.Errorf("idemredis: claim: released, because it was not confirmed: %w: %w", driver.ErrBusy, opaqueErrorf("%v", cause))
+	return errs.Wrapf(driver.ErrBusy, "idemredis: claim: released an unconfirmed claim: %w", opaqueErrorf("%v", cause))
 }
 
 // opaqueError has the text of other errors, but does not wrap them, because a wrapped error such as [driver.ErrBusy]

@@ -48,7 +48,7 @@ func (s *Store) completeAndScheduleErase(ctx context.Context, p *driver.Complete
 // records with a tombstone. Calls with a tombstone do that too, so Purge is needed only if such calls are rare.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.PurgeResult, err error) {
 	if p.Limit < 1 {
-		return res, invalidParamsf("Limit is %d, but must be above 0", p.Limit)
+		return res, invalidParamsf("invalid Limit %d; must be at least 1", p.Limit)
 	}
 	for shard := 0; shard < indexShards && res.Erased < p.Limit; {
 		asked := min(p.Limit-res.Erased, eraseBatchSize)

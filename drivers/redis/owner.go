@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Complete implements [driver.Driver].
@@ -41,9 +42,9 @@ func (s *Store) checkCompletion(p *driver.CompleteParams) error {
 func (s *Store) checkOutcome(operation string, outcome []byte, format int) error {
 	switch {
 	case format > math.MaxInt32:
-		return invalidParamsf("the format is %d, but may be up to %d", format, math.MaxInt32)
+		return invalidParamsf("invalid Format %d; must be at most %d", format, math.MaxInt32)
 	case len(outcome) > s.maxOutcome:
-		return wrapError(operation, driver.ErrTooLarge)
+		return wrapError(operation, errs.Wrapf(driver.ErrTooLarge, "outcome is too large (%d bytes, limit %d)", len(outcome), s.maxOutcome))
 	}
 	return nil
 }

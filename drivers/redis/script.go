@@ -172,11 +172,11 @@ func parseScriptReply(r Reply) (scriptReply, error) {
 	}
 	values := asList(r.Value)
 	if len(values) == 0 {
-		return scriptReply{}, fmt.Errorf("unexpected answer of a script: %v", r.Value)
+		return scriptReply{}, fmt.Errorf("unexpected script reply: %v", r.Value)
 	}
 	v, ok := values[0].(int64)
 	if !ok {
-		return scriptReply{}, fmt.Errorf("unexpected answer of a script: %v", values[0])
+		return scriptReply{}, fmt.Errorf("unexpected script reply: %v", values[0])
 	}
 	var err error
 	a := scriptReply{verdict: verdict(v), values: values[1:]}

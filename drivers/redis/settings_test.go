@@ -34,7 +34,7 @@ func TestVerifyNoticesEachWriteThatIsForbidden(t *testing.T) {
 	client := spawn(t, durable...).dial()
 	for _, command := range []string{"set", "setrange", "persist"} {
 		do(t, client, "ACL", "SETUSER", "default", "+@all", "-"+command)
-		if text, unfit := setupOn(t, client).verdictOf(driver.AtLeastOnce); unfit || !strings.Contains(text, "refuses a write") {
+		if text, unfit := setupOn(t, client).verdictOf(driver.AtLeastOnce); unfit || !strings.Contains(text, "rejected a write") {
 			t.Errorf("without %s: got %q, unfit %t; want a warning", command, text, unfit)
 		}
 	}

@@ -2,12 +2,12 @@ package idemredis
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/traits"
 )
 
@@ -43,7 +43,7 @@ var (
 // package drivers/redis/goredis.
 func New(client rueidis.Client, opts ...Option) (*Store, error) {
 	if client == nil {
-		return nil, errors.New("idemredis: the client is nil: open one with rueidis.NewClient")
+		return nil, errors.New("idemredis: client must not be nil; create one with rueidis.NewClient")
 	}
 	return NewWithClient(newRueidisClient(client), opts...)
 }
@@ -51,7 +51,7 @@ func New(client rueidis.Client, opts ...Option) (*Store, error) {
 // NewWithClient is like [New], but accepts any implementation of [Client], for use with other Redis libraries.
 func NewWithClient(client Client, opts ...Option) (*Store, error) {
 	if client == nil {
-		return nil, errors.New("idemredis: the client is nil: pass an implementation of Client")
+		return nil, errors.New("idemredis: client must not be nil")
 	}
 	c, err := configure(opts)
 	if err != nil {
@@ -88,5 +88,5 @@ func (s *Store) Capabilities() driver.Capabilities {
 func (s *Store) redisKey(k driver.Key) string { return s.prefix + k.String() }
 
 func invalidParamsf(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{driver.ErrInvalid}, args...)...)
+	return errs.Wrapf(driver.ErrInvalid, format, args...)
 }

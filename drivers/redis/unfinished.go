@@ -36,8 +36,7 @@ func (s *Store) addToUnfinishedIndex(ctx context.Context, k driver.Key, claim *d
 
 	leaseEnd := claim.DecidedAt.Add(claim.LeaseLeft).UnixMicro()
 	if _, err := s.runScripts(ctx, s.unfinishedIndex(k.Scope).setDueAt(keyGeneration{k, claim.Generation}, leaseEnd, condition...)); err != nil {
-		return opaqueErrorf("idemredis: claim: the key cannot be indexed for resuming "+
-			"(if a command is refused, see the permissions in docs/reference/servers.md): %v", err)
+		return opaqueErrorf("idemredis: claim: cannot index the key for Resume: %v (if a command was denied, see %s)", err, permissionsURL)
 	}
 	return nil
 }
@@ -45,7 +44,7 @@ func (s *Store) addToUnfinishedIndex(ctx context.Context, k driver.Key, claim *d
 // Unfinished implements [driver.Resumer]. It takes one round trip if no key is due.
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
 	if p.Limit < 1 {
-		return driver.UnfinishedResult{}, invalidParamsf("Limit is %d, but must be above 0", p.Limit)
+		return driver.UnfinishedResult{}, invalidParamsf("invalid Limit %d; must be at least 1", p.Limit)
 	}
 	for {
 		keys, corrected, err := s.readDueUnfinished(ctx, p)

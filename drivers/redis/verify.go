@@ -9,8 +9,11 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/failure"
 )
+
+const permissionsURL = "https://github.com/idem-go/idem/blob/main/docs/reference/servers.md#permissions"
 
 // Verify implements [driver.Verifier]. It checks that the client's Redis user can run the scripts
 // and that every master's settings support the guarantees (see docs/reference/redis.md).
@@ -38,7 +41,7 @@ func (s *Store) Verify(ctx context.Context, p driver.VerifyParams) (driver.Verif
 		return driver.VerifyResult{}, wrapError("verify", err)
 	}
 	if len(v.errs) > 0 {
-		return driver.VerifyResult{}, fmt.Errorf("idemredis: %w: %w", driver.ErrUnfit, errors.Join(v.errs...))
+		return driver.VerifyResult{}, errs.Wrapf(driver.ErrUnfit, "idemredis: verify: %w", errors.Join(v.errs...))
 	}
 	return driver.VerifyResult{Warnings: v.warnings}, nil
 }
@@ -70,18 +73,17 @@ func (v *verification) reportRiskf(r Risk, format string, args ...any) {
 	}
 	name := map[Risk]string{RiskLostWrites: "RiskLostWrites", RiskFailover: "RiskFailover"}[r]
 	setting := map[Risk]string{RiskLostWrites: "acceptLostWrites", RiskFailover: "acceptFailover"}[r]
-	v.errorf(format+" Otherwise, an AtMostOnce function may run again; if you can accept that, use WithAcceptedRisk(%s), "+
-		"or write \"%s: true\" in the configuration of the gateway or of idemconfig.", append(args, name, setting)...)
+	v.errorf(format+`, or accept the risk with WithAcceptedRisk(%s) or "%s: true"`, append(args, name, setting)...)
 }
 
 func (v *verification) run(ctx context.Context) error {
 	_, err := v.Inspect(ctx, driver.InspectParams{Key: driver.Key{Scope: "verify", ID: "verify"}})
 	switch {
 	case isErrorKind(err, failure.Denied):
-		v.errorf("The user has no permission to run the scripts (%w). Grant the permissions that docs/reference/servers.md lists.", err)
+		v.errorf("the Redis user is not allowed to run idem's scripts (%w); grant the permissions in %s", err, permissionsURL)
 		return nil
 	case isErrorKind(err, failure.Wrong):
-		v.errorf("The server does not run scripts as Redis 6.2 does (%w).", err)
+		v.errorf("the server does not support Redis 6.2 scripts: %w", err)
 		return nil
 	case err != nil && !errors.Is(err, driver.ErrCorrupt) && !errors.Is(err, driver.ErrNewerFormat):
 		return err
@@ -89,7 +91,7 @@ func (v *verification) run(ctx context.Context) error {
 	masters, err := v.masters(ctx)
 	switch {
 	case errors.Is(err, errMasterDown) && (!v.atMostOnce || v.acceptedRisks[RiskLostWrites]):
-		v.warnf("Not all settings were checked, and calls with some keys fail: %v.", err)
+		v.warnf("some settings were not checked, and calls fail for some keys: %v", err)
 	case err != nil:
 		return err
 	}
@@ -114,7 +116,7 @@ func (v *verification) run(ctx context.Context) error {
 // checkWritePermissions runs the write commands of a call on a scratch key, and warns if the server refuses one.
 func (v *verification) checkWritePermissions(ctx context.Context) {
 	if err := v.client.Do(ctx, verifyScript.evalCommand(v.prefix+"verify", nil))[0].Err; err != nil {
-		v.warnf("The server refuses a write (%v), so calls fail or lose their outcomes. docs/reference/servers.md lists the permissions.", err)
+		v.warnf("the server rejected a write (%v), so calls fail or lose their outcomes; check the permissions in %s", err, permissionsURL)
 	}
 }
 
@@ -122,11 +124,12 @@ func isErrorKind(err error, k failure.Kind) bool { return failure.Redis(err) == 
 
 func (v *verification) checkNode(ctx context.Context, m node) error {
 	if m.infoErr != nil {
-		v.reportRiskf(RiskLostWrites, "The server forbids INFO (%v), so its version and settings cannot be checked. Allow INFO.", m.infoErr)
+		v.reportRiskf(RiskLostWrites, "the server forbids INFO (%v), so idem cannot check its version or rule out settings that make functions run "+
+			"twice; allow INFO", m.infoErr)
 		return nil //nolint:nilerr // reportRiskf has reported the error
 	}
 	if role := m.info["role"]; role != "" && role != "master" {
-		v.errorf("The server is a replica, which accepts no writes. Connect to its master.")
+		v.errorf("the server is a read-only replica; connect to its master")
 		return nil
 	}
 	v.checkVersion(m)
@@ -141,11 +144,11 @@ func (v *verification) checkVersion(m node) {
 	version := m.info["redis_version"] // Valkey returns the version of Redis with which it is compatible
 	switch {
 	case version == "":
-		v.warnf("The version of the server is not known. It must be Redis 6.2 or newer, or Valkey.")
+		v.warnf("cannot determine the server's version; idem requires Redis 6.2 or later, or Valkey")
 	case isOlderVersion(version, 6, 2):
-		v.errorf("Redis %s is too old. Use 6.2 or newer, or Valkey.", version)
+		v.errorf("unsupported Redis version %s; use 6.2 or later, or Valkey", version)
 	case v.waitAOF && isOlderVersion(version, 7, 2) && m.info["valkey_version"] == "":
-		v.errorf("Redis %s does not have WAITAOF. Use 7.2 or newer, or leave WithWaitAOF out.", version)
+		v.errorf("WAITAOF is not available in Redis %s; use 7.2 or later, or remove WithWaitAOF", version)
 	}
 }
 
@@ -166,19 +169,19 @@ const memoryWarningRatio = 0.9
 func (v *verification) checkMemory(m node) {
 	used, limit := infoNumber(m, "used_memory"), infoNumber(m, "maxmemory")
 	if policy := m.info["maxmemory_policy"]; limit > 0 && policy != "noeviction" {
-		v.reportRiskf(RiskLostWrites, "With maxmemory-policy %s, the server deletes records when its memory is full, and calls with their keys run again. "+
-			"Set maxmemory-policy noeviction.", policy)
+		v.reportRiskf(RiskLostWrites, "with maxmemory-policy %s, the server evicts records when its memory is full, so functions can run twice; "+
+			"set maxmemory-policy noeviction", policy)
 	}
 	if limit == 0 {
 		limit = infoNumber(m, "total_system_memory")
 	}
 	if limit > 0 && used > memoryWarningRatio*limit {
-		v.warnf("%.0f %% of the server's memory is used. When it is full, calls with new keys fail. "+
-			"Raise maxmemory, or shorten the retention of your operations.", 100*used/limit)
+		v.warnf("the server's memory is %.0f%% full, and calls with new keys fail once it runs out; "+
+			"raise maxmemory or shorten your operations' retention", 100*used/limit)
 	}
 	if limit > 0 && v.atMostOnce && !v.atMostOnceHasRetention {
-		v.warnf("An AtMostOnce operation keeps its keys for ever, unless it has WithRetention. "+
-			"A million keys take about %d MB and the size of their outcomes; at most %.0f MB are free.", recordOverheadBytes, max(0, limit-used)/1e6)
+		v.warnf("AtMostOnce keys never expire without WithRetention; a million keys use about %d MB plus their outcomes, and at most %.0f MB is free",
+			recordOverheadBytes, max(0, limit-used)/1e6)
 	}
 }
 
@@ -191,14 +194,15 @@ func (v *verification) checkReplication(m node) {
 	replicas := int(infoNumber(m, "connected_slaves"))
 	switch {
 	case replicas < v.waitReplicas:
-		v.warnf("Only %d replicas are connected, but WithWaitReplicas needs %d, so no function can run. Connect more, or lower WithWaitReplicas.",
+		v.warnf("no function can run, because only %d replicas are connected and WithWaitReplicas requires %d; "+
+			"connect more replicas or lower WithWaitReplicas",
 			replicas, v.waitReplicas)
 	case replicas > 0 && v.waitReplicas == 0:
-		v.reportRiskf(RiskFailover, "Replication is asynchronous: a failover may lose the latest claims and outcomes. "+
-			"Use WithWaitReplicas(%d, …).", replicas)
+		v.reportRiskf(RiskFailover, "replication is asynchronous, so a failover can lose recent claims and outcomes and make functions run twice; "+
+			"use WithWaitReplicas(%d, timeout)", replicas)
 	case replicas > v.waitReplicas:
-		v.warnf("Claims wait for %d of %d replicas. If another one is promoted, the latest claims may be lost. "+
-			"Use WithWaitReplicas(%d, …).", v.waitReplicas, replicas, replicas)
+		v.warnf("claims wait for only %d of %d replicas, so promoting another replica can lose recent claims; use WithWaitReplicas(%d, timeout)",
+			v.waitReplicas, replicas, replicas)
 	}
 }
 
@@ -206,20 +210,20 @@ func (v *verification) checkReplication(m node) {
 // https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/.
 func (v *verification) checkPersistence(ctx context.Context, m node) error {
 	if enabled := m.info["aof_enabled"]; enabled != "1" {
-		v.reportRiskf(RiskLostWrites, "The server has no append-only file, so a restart deletes records. "+
-			"Set appendonly yes and appendfsync always.")
+		v.reportRiskf(RiskLostWrites, "the server has no append-only file, so a restart loses records and functions can run twice; "+
+			"set appendonly yes and appendfsync always")
 		if v.waitAOF && enabled == "0" {
-			v.errorf("WithWaitAOF needs an append-only file. Set appendonly yes, or leave the option out.")
+			v.errorf("WithWaitAOF requires an append-only file; set appendonly yes or remove the option")
 		}
 		return nil
 	}
 	if status := m.info["aof_last_write_status"]; status != "" && status != "ok" {
-		v.warnf("The last write to the append-only file failed (%s). Check the server's disk.", status)
+		v.warnf("the last write to the append-only file failed (%s); check the server's disk", status)
 	}
 	fsync, err := configGet(ctx, m.client, "appendfsync")
 	switch {
 	case isErrorKind(err, failure.Denied), isErrorKind(err, failure.Wrong), err == nil && fsync == "":
-		fsync = "not known, because the server forbids CONFIG GET"
+		fsync = "unknown (the server forbids CONFIG GET)"
 	case err != nil:
 		return err
 	}
@@ -227,8 +231,8 @@ func (v *verification) checkPersistence(ctx context.Context, m node) error {
 
 	// The error is ignored, because a failure of CONFIG GET has been reported above.
 	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" {
-		v.warnf("With no-appendfsync-on-rewrite yes, nothing is synced during a rewrite or a snapshot. A power failure may then " +
-			"lose claims and outcomes, and their functions run again; with WithWaitAOF, claims time out. Set it to no.")
+		v.warnf("with no-appendfsync-on-rewrite yes, a power failure during a rewrite or snapshot can lose records and make functions run twice, " +
+			"and WithWaitAOF claims time out during one; set it to no")
 	}
 	return nil
 }
@@ -239,19 +243,19 @@ func (v *verification) checkAppendFsync(fsync string) {
 	switch {
 	case fsync == "always":
 	case v.waitAOF && fsync == "no":
-		v.errorf("With appendfsync no, the server never syncs, so every claim with WithWaitAOF times out. Set appendfsync always.")
+		v.errorf("with appendfsync no, the server never syncs, so every WithWaitAOF claim times out; set appendfsync always")
 	case v.waitAOF && fsync == everySecond && v.waitTimeout < time.Second:
-		v.errorf("With appendfsync everysec, claims wait up to a second, but WithWaitAOF allows %v. Allow 3s, or set appendfsync always.", v.waitTimeout)
+		v.errorf("with appendfsync everysec, claims wait up to 1s, but the WithWaitAOF timeout is %v; "+
+			"raise it to 3s or set appendfsync always", v.waitTimeout)
 	case v.waitAOF && fsync == everySecond:
-		v.warnf("With appendfsync everysec, WithWaitAOF delays each function by up to a second. Set appendfsync always to avoid that.")
+		v.warnf("with appendfsync everysec, WithWaitAOF delays each function by up to a second; set appendfsync always to avoid the delay")
 	case v.waitAOF:
-		v.warnf("appendfsync is %s. If it is no, every claim with WithWaitAOF times out.", fsync)
+		v.warnf("appendfsync is %s; if it is set to no, every WithWaitAOF claim times out", fsync)
 	case v.waitReplicas > 0 && fsync == everySecond:
-		v.warnf("appendfsync is %s. If the master loses power and restarts before a replica is promoted, "+
-			"the writes of the last second may be lost.", fsync)
+		v.warnf("with appendfsync %s, the last second of writes can be lost if the master loses power and restarts before a replica is promoted", fsync)
 	default:
-		v.reportRiskf(RiskLostWrites, "appendfsync is %s. A power failure may lose the latest claims and outcomes. "+
-			"Set appendfsync always, or use WithWaitAOF with everysec.", fsync)
+		v.reportRiskf(RiskLostWrites, "appendfsync is %s, so a power failure may lose recent claims and outcomes and make functions run twice; "+
+			"set appendfsync always (or everysec with WithWaitAOF)", fsync)
 	}
 }
 

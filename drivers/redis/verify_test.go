@@ -17,7 +17,7 @@ import (
 )
 
 // forEver matches the warning that each AtMostOnce operation gets.
-var forEver = regexp.MustCompile(`An AtMostOnce operation keeps its keys for ever.* at most [0-9]+ MB are free\.\n?`)
+var forEver = regexp.MustCompile(`AtMostOnce keys never expire without WithRetention.* at most [0-9]+ MB is free\n?`)
 
 // verdictOf calls Verify for a guarantee. It returns the warnings or the error, and whether the error is ErrUnfit. It
 // checks that the forEver warning appears only for AtMostOnce, and removes that warning from the text.
@@ -74,14 +74,14 @@ func TestVerifyChecksTheSettings(t *testing.T) {
 		},
 		"evicting without a limit": {with(durable, "--maxmemory-policy", "allkeys-lru"), nil, atMostOnce, false, ""},
 		"limited, not evicting":    {with(durable, "--maxmemory", "100mb"), nil, atMostOnce, false, ""},
-		"nearly full":              {with(durable, "--maxmemory", "900kb"), nil, atMostOnce, false, "Raise maxmemory"},
+		"nearly full":              {with(durable, "--maxmemory", "900kb"), nil, atMostOnce, false, "raise maxmemory"},
 
 		"no CONFIG, AtLeastOnce": {with(durable, "--rename-command", "CONFIG", ""), nil, atLeastOnce, false, "forbids CONFIG GET"},
 		"no CONFIG, AtMostOnce":  {with(durable, "--rename-command", "CONFIG", ""), nil, atMostOnce, true, "forbids CONFIG GET"},
 		"no CONFIG, accepted":    {with(durable, "--rename-command", "CONFIG", ""), []idemredis.Option{accepted}, atMostOnce, false, "forbids CONFIG GET"},
 		"no INFO, AtLeastOnce":   {with(durable, "--rename-command", "INFO", ""), nil, atLeastOnce, false, "forbids INFO"},
 		"no INFO, AtMostOnce":    {with(durable, "--rename-command", "INFO", ""), nil, atMostOnce, true, "forbids INFO"},
-		"no scripts":             {with(durable, "--rename-command", "EVALSHA", ""), nil, atLeastOnce, true, "does not run scripts"},
+		"no scripts":             {with(durable, "--rename-command", "EVALSHA", ""), nil, atLeastOnce, true, "does not support Redis 6.2 scripts"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -90,7 +90,7 @@ func TestVerifyChecksTheSettings(t *testing.T) {
 			if unfit != tc.unfit || !strings.Contains(text, tc.text) || tc.text == "" && text != "" {
 				t.Errorf("Verify returned ErrUnfit: %v, and %q; want %v, and a text with %q", unfit, text, tc.unfit, tc.text)
 			}
-			if accept := `WithAcceptedRisk(RiskLostWrites), or write "acceptLostWrites: true"`; tc.unfit && tc.g == atMostOnce && !strings.Contains(text, accept) {
+			if accept := `WithAcceptedRisk(RiskLostWrites) or "acceptLostWrites: true"`; tc.unfit && tc.g == atMostOnce && !strings.Contains(text, accept) {
 				t.Errorf("%q does not say how to accept the risk", text)
 			}
 		})
@@ -114,7 +114,7 @@ func TestVerifyChecksReplicas(t *testing.T) {
 		text  string
 	}{
 		"no wait, AtLeastOnce": {nil, driver.AtLeastOnce, false, "WithWaitReplicas(1, …)"},
-		"no wait, AtMostOnce":  {nil, driver.AtMostOnce, true, `WithAcceptedRisk(RiskFailover), or write "acceptFailover: true"`},
+		"no wait, AtMostOnce":  {nil, driver.AtMostOnce, true, `WithAcceptedRisk(RiskFailover) or "acceptFailover: true"`},
 		"no wait, accepted":    {[]idemredis.Option{idemredis.WithAcceptedRisk(idemredis.RiskFailover)}, driver.AtMostOnce, false, "asynchronous"},
 		"all":                  {[]idemredis.Option{idemredis.WithWaitReplicas(1, time.Second)}, driver.AtMostOnce, false, ""},
 		"too many":             {[]idemredis.Option{idemredis.WithWaitReplicas(2, time.Second)}, driver.AtMostOnce, false, "lower WithWaitReplicas"},

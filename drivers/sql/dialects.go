@@ -108,5 +108,5 @@ func dialectForVersion(query, version string) (*dialect.Dialect, error) {
 			return known.spec, known.spec.CheckVersion(version)
 		}
 	}
-	return nil, dialect.Unfit("The server has the version %s, which idem does not know. %s", version, dialect.UseASupportedServer)
+	return nil, dialect.Unfit("unrecognized server version %q; %s", version, dialect.UseASupportedServer)
 }

@@ -41,7 +41,7 @@ func TestDatabaseIsRecognisedByItsVersion(t *testing.T) {
 func TestErrorForAnOldDatabaseSaysWhatToUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ query, version, want string }{
-		{"SELECT version()", "5.7.44-log", "Upgrade the server"},
+		{"SELECT version()", "5.7.44-log", "upgrade the server"},
 		{"SELECT sqlite_version()", "3.34.0", "your Go driver"},
 	} {
 		if _, err := dialectForVersion(c.query, c.version); err == nil || !strings.Contains(err.Error(), c.want) {

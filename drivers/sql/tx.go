@@ -29,8 +29,7 @@ func Tx(ctx context.Context) (*sqlx.Tx, bool) {
 }
 
 // errNoTransaction is a mistake in the program, so it is never stored as an outcome.
-var errNoTransaction error = misuse("idemsql: the context carries no transaction: " +
-	"use InTx with an ExactlyOnce operation on a store of this package")
+var errNoTransaction error = misuse("idemsql: context has no transaction; use InTx with an ExactlyOnce operation on an idemsql store")
 
 type misuse string
 
@@ -75,7 +74,7 @@ func InTx[T any](fn func(ctx context.Context, tx *sqlx.Tx) (T, error)) func(cont
 // reads before writing fails if another transaction writes in between.
 func (s *Store) Join(ctx context.Context, tx *sqlx.Tx) context.Context {
 	if tx == nil || tx.Tx == nil {
-		panic("idemsql: Join: the transaction must not be nil")
+		panic("idemsql: Join: transaction must not be nil")
 	}
 	return s.JoinNative(ctx, sqlconn.StandardTx{Tx: tx})
 }

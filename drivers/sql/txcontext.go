@@ -3,11 +3,11 @@ package idemsql
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // txContext is an open transaction, and the context that carries it.
@@ -98,7 +98,7 @@ func (t *txContext) lock(ctx context.Context) error {
 	return ctx.Err()
 }
 
-var errTransactionBusy = fmt.Errorf("%w for %v: another call runs in the same transaction", driver.ErrBusy, BusyWait)
+var errTransactionBusy = errs.Wrapf(driver.ErrBusy, "timed out after %v waiting for another call in the same transaction", BusyWait)
 
 func (t *txContext) unlock() { <-t.callLock }
 
@@ -106,7 +106,7 @@ func (t *txContext) unlock() { <-t.callLock }
 // the function has returned while one of its calls still runs, blockFurtherCalls waits for the end of that call.
 func (t *txContext) blockFurtherCalls() error {
 	if t.lock(context.Background()) != nil {
-		return errors.New("the function has returned, but a call that it made in its transaction is still running: wait for all calls before you return")
+		return errors.New("the function returned while a call in its transaction was still running; wait for all calls before returning")
 	}
 	return nil
 }
@@ -115,7 +115,7 @@ func (t *txContext) blockFurtherCalls() error {
 // connections are held by functions that need a second one, these functions wait for each other.
 const nestedConnTimeout = 10 * time.Second
 
-var errNoConnForNestedCall = errors.New("a call inside a transaction needs a second connection, but all connections of the pool are in use: " +
+var errNoConnForNestedCall = errors.New("a call inside a transaction needs a second connection, but the pool is exhausted; " +
 	"raise SetMaxOpenConns or pool_max_conns, or use WithSecondPool")
 
 // withNestedConnTimeout returns the context for waiting for a connection. Inside a transaction, it ends after nestedConnTimeout.
@@ -129,7 +129,7 @@ func withNestedConnTimeout(ctx context.Context) (context.Context, context.Cancel
 // explainNestedConnTimeout replaces err with errNoConnForNestedCall if the timeout set by withNestedConnTimeout has expired.
 func explainNestedConnTimeout(ctx context.Context, err error) error {
 	if err != nil && errors.Is(context.Cause(ctx), errNoConnForNestedCall) {
-		return fmt.Errorf("%w for %v: %w", driver.ErrBusy, nestedConnTimeout, errNoConnForNestedCall)
+		return errs.Wrapf(driver.ErrBusy, "timed out after %v: %w", nestedConnTimeout, errNoConnForNestedCall)
 	}
 	return err
 }

@@ -15,7 +15,7 @@ func init() { stores.Register("memory", open) }
 
 func open(_ context.Context, u stores.URL, _ stores.Options) (stores.Store, error) {
 	if strings.TrimRight(u.Address, "/") != "memory:" {
-		return stores.Store{}, errors.New(`the memory store has no address or parameters: write "memory:"`)
+		return stores.Store{}, errors.New(`memory store takes no address or parameters; use "memory:"`)
 	}
 	store, err := idemmemory.New()
 	return stores.Store{Driver: store}, err

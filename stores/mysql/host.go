@@ -125,7 +125,7 @@ type dialFuncContextKey struct{}
 func dialFromContext(ctx context.Context, address string) (net.Conn, error) {
 	dial, ok := ctx.Value(dialFuncContextKey{}).(mysql.DialContextFunc)
 	if !ok {
-		return nil, errors.New("the network " + customNetworkName + " is only for stores that idem opens")
+		return nil, errors.New("network " + customNetworkName + " is reserved for stores that idem opens")
 	}
 	return dial(ctx, address)
 }

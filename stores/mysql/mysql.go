@@ -61,7 +61,7 @@ var (
 	// Package url refuses lists of hosts.
 	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]+)(.*)$`)
 
-	errInvalidURL = errors.New("the URL of the store is invalid: write mysql://USER:PASSWORD@HOST:PORT/DATABASE")
+	errInvalidURL = errors.New("invalid store URL; use mysql://USER:PASSWORD@HOST:PORT/DATABASE")
 )
 
 // parseHostConfigs returns a configuration for each host of the address.
@@ -98,7 +98,7 @@ func parseConfig(address string) (*mysql.Config, error) {
 
 	config, err := mysql.ParseDSN(server + "/?" + strings.Join(parameters, "&"))
 	if err != nil {
-		return nil, errors.New("the URL of the store has invalid parameters: use the parameters of go-sql-driver/mysql")
+		return nil, errors.New("invalid parameters in store URL; use those that go-sql-driver/mysql supports")
 	}
 	config.User = u.User.Username()
 	config.Passwd, _ = u.User.Password()

@@ -39,14 +39,14 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 	}
 	if size := s["pool_max_conns"]; size != "" {
 		if o.MaxConnections, err = strconv.Atoi(size); err != nil || o.MaxConnections < 1 {
-			return stores.Store{}, errors.New("pool_max_conns must be a number above 0")
+			return stores.Store{}, errors.New("invalid pool_max_conns; must be a positive integer")
 		}
 	}
 	source := sqlpool.Source{Table: u.Name, Unprepared: s.behindPooler()}
 
 	if name := s.parameterNeedingPgx(); name != "" {
 		if !slices.Contains(sql.Drivers(), "pgx/v5") {
-			return stores.Store{}, fmt.Errorf(`the parameter %s needs pgx: add import _ "github.com/jackc/pgx/v5/stdlib"`, name)
+			return stores.Store{}, fmt.Errorf(`parameter %s requires pgx; add import _ "github.com/jackc/pgx/v5/stdlib"`, name)
 		}
 		return openWithPgx(ctx, s.forPgx(), source, o)
 	}

@@ -22,7 +22,7 @@ var (
 	// Package url refuses hosts that libpq accepts: lists, and percent-encoded folders of sockets.
 	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]*)(.*)$`)
 
-	errInvalidURL = errors.New("the URL of the store is invalid: write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
+	errInvalidURL = errors.New("invalid store URL; use postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
 )
 
 func parseConnParams(address string) (connParams, error) {
@@ -84,7 +84,7 @@ func (s connParams) splitByHost() (each []connParams, err error) {
 			case len(list) == hosts:
 				one[name] = strings.TrimSpace(list[i])
 			case len(list) > 1 && s["host"] != "":
-				return nil, fmt.Errorf("the URL of the store has %d hosts and %d values for %s: give one for each host", hosts, len(list), name)
+				return nil, fmt.Errorf("store URL has %d hosts but %d values for %s; specify one per host", hosts, len(list), name)
 			}
 		}
 		maps.DeleteFunc(one, func(_, value string) bool { return value == "" })

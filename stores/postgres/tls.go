@@ -49,19 +49,19 @@ func cutTLS(address string) (connParams, string, error) {
 
 	// lib/pq ignores a file that is missing, and then checks nothing.
 	if ca := s["sslrootcert"]; ca != "" && ca != tlsurl.SystemCA {
-		_, err = tlsurl.Read("the CA", ca)
+		_, err = tlsurl.Read("CA certificate", ca)
 	}
 	return s, rest, err
 }
 
 // errInlineCertificate refuses PEM data in a parameter without sslinline=true. The clients would take the data for the name
 // of a file, and print it or ignore it.
-var errInlineCertificate = errors.New("a parameter about TLS contains a certificate or a key instead of the name of its file: " +
-	"name the files, or add sslinline=true and give the contents of all of sslcert, sslkey and sslrootcert")
+var errInlineCertificate = errors.New("a TLS parameter contains a certificate or key instead of a file name; " +
+	"use file names, or add sslinline=true and inline all of sslcert, sslkey, and sslrootcert")
 
 // pathIfContainsPrivateKey returns the file of a certificate if the file also contains the private key, and otherwise "".
 func pathIfContainsPrivateKey(certificate string) string {
-	if content, err := tlsurl.Read("the client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
+	if content, err := tlsurl.Read("client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
 		return certificate
 	}
 	return ""

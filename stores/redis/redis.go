@@ -44,7 +44,7 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 	}
 	options, err := parseClientOptions(address)
 	if err != nil {
-		return stores.Store{}, errors.New("the URL of the store is invalid: write redis://USER:PASSWORD@HOST:PORT/NUMBER")
+		return stores.Store{}, errors.New("invalid store URL; use redis://USER:PASSWORD@HOST:PORT/NUMBER")
 	}
 	d, err := newDialer(u.Scheme, options, tlsSettings)
 	if err != nil {
@@ -54,7 +54,7 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 
 	client, err := connectWithAuthFallback(options)
 	if err != nil {
-		return stores.Store{}, errors.Join(fmt.Errorf("the store cannot be reached: %w", err), d.sockets.Close(func() error { return nil }))
+		return stores.Store{}, errors.Join(fmt.Errorf("cannot connect to the store: %w", err), d.sockets.Close(func() error { return nil }))
 	}
 	closeAll := func() error {
 		return d.sockets.Close(func() error {
@@ -88,7 +88,7 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil || u.Opaque != "" {
-		return rueidis.ClientOption{}, errors.New("not the URL of a server")
+		return rueidis.ClientOption{}, errors.New("not a server URL")
 	}
 	u.Scheme = strings.Replace(u.Scheme, "valkey", "redis", 1)
 	u.Path = strings.TrimSuffix(u.Path, "/")

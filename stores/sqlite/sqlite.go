@@ -26,10 +26,10 @@ func init() {
 func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, error) {
 	path, parameters := cutParameters(strings.TrimPrefix(u.Address[len(u.Scheme+":"):], "//"))
 	if path == "" {
-		return stores.Store{}, errors.New("the store sqlite: has no file name: write sqlite:idem.db")
+		return stores.Store{}, errors.New("SQLite store URL has no file name; use a URL such as sqlite:idem.db")
 	}
 	if _, err := os.Stat(path); err != nil && o.Existing {
-		return stores.Store{}, fmt.Errorf("the store cannot be opened: %w", err)
+		return stores.Store{}, fmt.Errorf("cannot open the store: %w", err)
 	}
 
 	dsn := idemsql.SQLiteDSN(path) + "&" + parameters

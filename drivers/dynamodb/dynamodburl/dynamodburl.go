@@ -69,10 +69,10 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 func loadConfig(ctx context.Context, region string) (aws.Config, error) {
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(region))
 	if err != nil {
-		return aws.Config{}, fmt.Errorf("the AWS configuration can't be loaded: %w", err)
+		return aws.Config{}, fmt.Errorf("load AWS configuration: %w", err)
 	}
 	if cfg.Region == "" {
-		return aws.Config{}, errors.New("the store has no AWS region: set AWS_REGION, or write " + urlFormat)
+		return aws.Config{}, errors.New("missing AWS region; set AWS_REGION, or use " + urlFormat)
 	}
 	cfg.Credentials = explainedCredentials{cfg.Credentials}
 	return cfg, nil
@@ -109,9 +109,9 @@ func explainCredentialsError(err error) error {
 	case err == nil:
 		return nil
 	case errors.As(err, new(*processcreds.ProviderError)): // its message can quote the output, which contains the secret key
-		return errors.New("the AWS profile's credential_process failed or printed invalid credentials: run it yourself to see why")
+		return errors.New("the AWS profile's credential_process failed or printed invalid credentials; run it yourself to see why")
 	default:
-		return fmt.Errorf("the store has no AWS credentials: set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY: %w", err)
+		return fmt.Errorf("no AWS credentials (set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY): %w", err)
 	}
 }
 
@@ -124,5 +124,5 @@ func checkTable(ctx context.Context, store *idemdynamodb.Store) error {
 	if err == nil || errors.Is(err, driver.ErrUnfit) {
 		return err
 	}
-	return fmt.Errorf("the store's table can't be read; check the region, the endpoint, and your permissions: %w", err)
+	return fmt.Errorf("cannot read the store's table (check the region, endpoint, and permissions): %w", err)
 }

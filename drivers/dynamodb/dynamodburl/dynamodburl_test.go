@@ -63,8 +63,8 @@ func TestBadURLIsExplainedWithoutItsSecrets(t *testing.T) {
 		"dynamodb://AKIA:a/hunter2+@idem":             "AWS_SECRET_ACCESS_KEY",
 		"dynamodb://AKIA:hunter2":                     urlFormat,
 		"dynamodb://localhost:8000":                   "AWS_ENDPOINT_URL_DYNAMODB",
-		"dynamodb://us-east-1/idem":                   "no host or path",
-		"dynamodb://dynamodb.us-east-1.amazonaws.com": "no host or path",
+		"dynamodb://us-east-1/idem":                   "not a host or path",
+		"dynamodb://dynamodb.us-east-1.amazonaws.com": "not a host or path",
 		"dynamodb://arn:aws:dynamodb:r:1:table/idem":  urlFormat,
 		"dynamodb://idem?key=hunter2":                 "only one parameter",
 		"dynamodb://idem?region=a&hunter2":            "only one parameter",
@@ -101,11 +101,11 @@ func TestBadAWSSettingsAreExplainedWithoutSecrets(t *testing.T) {
 	testenv.Must(t, os.WriteFile(profiles, []byte("[default]\ncredential_process = echo SecretAccessKey=hunter2\n"), 0o600))
 
 	for want, variables := range map[string][]string{
-		"set AWS_REGION":     {"AWS_REGION=", "AWS_DEFAULT_REGION="},
-		"can't be loaded":    {"AWS_PROFILE=typo"},
-		"no AWS credentials": {"AWS_ACCESS_KEY_ID="},
-		"credential_process": {"AWS_ACCESS_KEY_ID=", "AWS_CONFIG_FILE=" + profiles},
-		"can't be read":      {"AWS_MAX_ATTEMPTS=1"},
+		"set AWS_REGION":                {"AWS_REGION=", "AWS_DEFAULT_REGION="},
+		"load AWS configuration":        {"AWS_PROFILE=typo"},
+		"no AWS credentials":            {"AWS_ACCESS_KEY_ID="},
+		"credential_process":            {"AWS_ACCESS_KEY_ID=", "AWS_CONFIG_FILE=" + profiles},
+		"cannot read the store's table": {"AWS_MAX_ATTEMPTS=1"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			useEmulator(t).Inject(dynamo.Sometimes(1, dynamo.LoseReply))

@@ -24,13 +24,13 @@ func parse(u stores.URL) (location, error) {
 
 	switch {
 	case strings.Contains(table, "@"):
-		return location{}, errors.New("the store's URL must not contain credentials: write " + urlFormat +
-			", and set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+		return location{}, errors.New("store URL must not contain credentials; use " + urlFormat + " and set AWS_PROFILE, " +
+			"or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	case !hasSlashes || table == "" || u.Name != "":
-		return location{}, errors.New("the store's URL must name the table after the two slashes, with no #NAME: write " + urlFormat)
+		return location{}, errors.New("store URL must name the table after the two slashes, with no #NAME; use " + urlFormat)
 	case strings.ContainsAny(table, ":/") || strings.HasSuffix(table, ".amazonaws.com"):
-		return location{}, errors.New("the store's URL must name a table, with no host or path: write " + urlFormat +
-			", and set AWS_ENDPOINT_URL_DYNAMODB if you need another endpoint")
+		return location{}, errors.New("store URL must name a table, not a host or path; use " + urlFormat + ", and set AWS_ENDPOINT_URL_DYNAMODB " +
+			"for a custom endpoint")
 	}
 
 	region, err := parseRegion(query)
@@ -44,12 +44,12 @@ func parseRegion(query string) (string, error) {
 
 	parameters, err := url.ParseQuery(query)
 	if err != nil || len(parameters) != 1 || len(parameters["region"]) != 1 {
-		return "", errors.New("the store's URL accepts only one parameter: write " + urlFormat +
-			", and use variables such as AWS_PROFILE and AWS_ENDPOINT_URL_DYNAMODB for other settings")
+		return "", errors.New("store URL accepts only one parameter; use " + urlFormat + ", and put other settings in variables such as " +
+			"AWS_PROFILE and AWS_ENDPOINT_URL_DYNAMODB")
 	}
 	region := parameters.Get("region")
 	if !regionPattern.MatchString(region) {
-		return "", errors.New("the store's URL has an invalid region: write a code such as region=us-east-1")
+		return "", errors.New("invalid region in store URL; use a code such as region=us-east-1")
 	}
 	return region, nil
 }

@@ -56,7 +56,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 
 	client, err := mongo.Connect(settings)
 	if err != nil {
-		return stores.Store{}, fmt.Errorf("the URL of the store cannot be used: %w", err)
+		return stores.Store{}, fmt.Errorf("invalid store URL: %w", err)
 	}
 
 	disconnect := func() error {
@@ -95,11 +95,11 @@ func newStore(ctx context.Context, db *mongo.Database, name string, settings *op
 func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 	found, err := db.ListCollectionNames(ctx, bson.M{"name": name}, options.ListCollections().SetAuthorizedCollections(true))
 	if err != nil {
-		return fmt.Errorf("the collections of the store cannot be listed: %w", err)
+		return fmt.Errorf("list the store's collections: %w", err)
 	}
 
 	if len(found) == 0 {
-		return fmt.Errorf("the database %q has no collection %q: check the URL, or run idem migrate", db.Name(), name)
+		return fmt.Errorf("database %q has no collection %q; check the URL, or run idem migrate", db.Name(), name)
 	}
 
 	return nil
@@ -114,7 +114,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 
 	part := urlPartsPattern.FindStringSubmatch(u.Address)
 	if part == nil || strings.Contains(u.Address, "#") || strings.ContainsAny(u.Name, "?&") {
-		return nil, "", errors.New("the URL of the store is invalid: write " + fullURLFormat)
+		return nil, "", errors.New("invalid store URL; use " + fullURLFormat)
 	}
 
 	servers, path, parameters := part[1], part[2], part[3]
@@ -129,7 +129,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 
 	settings := options.Client().ApplyURI(servers + "/" + path + parameters)
 	if err := settings.Validate(); err != nil {
-		return nil, "", fmt.Errorf("the URL of the store cannot be used; check %s: %w", describeInvalidPart(u.Scheme, parameters, err), err)
+		return nil, "", fmt.Errorf("cannot use store URL (check %s): %w", describeInvalidPart(u.Scheme, parameters, err), err)
 	}
 
 	if security != nil {
@@ -198,27 +198,27 @@ func describeInvalidPart(scheme, parameters string, err error) string {
 
 		alone := options.Client().ApplyURI("mongodb://localhost/?" + parameter).Validate()
 		if hasValue && alone != nil && alone.Error() == err.Error() {
-			return "the parameter " + name
+			return "parameter " + name
 		}
 	}
 
 	if scheme == "mongodb+srv" {
-		return "the parameters, and that it names one host without a port, for which the DNS has an SRV record"
+		return "its parameters, and that it names a single host that has an SRV record, with no port"
 	}
 
-	return "the hosts and the parameters"
+	return "its hosts and parameters"
 }
 
 func parseDatabaseName(path string) (string, error) {
-	const advice = "write " + urlFormat + ", with ?authSource=admin if the user is defined in the database admin"
+	const advice = "use " + urlFormat + ", with ?authSource=admin if the user is defined in the admin database"
 
 	switch name, err := url.PathUnescape(path); {
 	case err != nil || strings.ContainsAny(name, "/\\. \"$&=\x00"):
-		return "", errors.New("the URL of the store has an invalid database name: write " + fullURLFormat)
+		return "", errors.New("invalid database name in store URL; use " + fullURLFormat)
 	case name == "":
-		return "", errors.New("the URL of the store names no database: " + advice)
+		return "", errors.New("store URL has no database name; " + advice)
 	case name == "admin" || name == "config" || name == "local":
-		return "", fmt.Errorf("the database %s belongs to MongoDB itself: %s", name, advice)
+		return "", fmt.Errorf("database %q is reserved for MongoDB; %s", name, advice)
 	default:
 		return name, nil
 	}
@@ -239,9 +239,9 @@ func pingPrimary(ctx context.Context, client *mongo.Client, settings *options.Cl
 	case err == nil:
 		return nil
 	case settings.Auth != nil && strings.Contains(err.Error(), "auth error"): // the client has no exported type for this error
-		return fmt.Errorf("the store refuses the user of the database %q: check the password, "+
-			"and set authSource in the URL to the database in which the user is defined: %w", settings.Auth.AuthSource, err)
+		return fmt.Errorf("authentication against database %q failed (check the password, "+
+			"and set authSource in the URL to the database that defines the user): %w", settings.Auth.AuthSource, err)
 	default:
-		return fmt.Errorf("the store cannot be reached; check its URL: %w", err)
+		return fmt.Errorf("cannot connect to the store (check its URL): %w", err)
 	}
 }

@@ -77,28 +77,28 @@ func TestErrorsSayWhatIsWrongWithoutThePassword(t *testing.T) {
 	)
 
 	for address, want := range map[string]string{
-		server:                                          "names no database",
-		server + "/?replicaSet=x":                       "names no database",
-		server + "?replicaSet=x":                        "names no database",
-		server + "/admin":                               "belongs to MongoDB",
+		server:                                          "has no database name",
+		server + "/?replicaSet=x":                       "has no database name",
+		server + "?replicaSet=x":                        "has no database name",
+		server + "/admin":                               "reserved for MongoDB",
 		server + "/shop.calls":                          "#COLLECTION",
 		server + "/shop/calls":                          "#COLLECTION",
 		server + "/shop&w=1":                            "?PARAMETERS",
 		server + "/shop#calls?w=1":                      "#COLLECTION",
 		server + "/shop?appName=x#calls/2":              "#COLLECTION",
-		server + "/shop#a$b":                            "write a name such as",
+		server + "/shop#a$b":                            "use a name such as",
 		server + "/shop?maxPoolSize=many":               "the parameter maxPoolSize",
-		server + "/shop" + quick:                        "cannot be reached",
+		server + "/shop" + quick:                        "cannot connect to the store",
 		"mongodb:app:hunter2@" + testenv.Nobody:         "write mongodb://",
 		"mongodb://app:hunter2/shop":                    "invalid host or port",
-		"mongodb+srv://app:hunter2@db.shop.test/?w=1":   "names no database",
+		"mongodb+srv://app:hunter2@db.shop.test/?w=1":   "has no database name",
 		"mongodb+srv://app:hunter2@db.typo.test/shop":   "SRV record",
 		"mongodb+srv://app:hunter2@db.shop.test:1/shop": "port",
 
-		"mongodb://" + testenv.Nobody + "/shop?authMechanismProperties=AWS_SESSION_TOKEN:hunter2%":      "cannot be used",
-		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;tlsCAFile=ca.pem": "the CA of the store cannot be read",
-		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;w=1":              "cannot be used",
-		"mongodb://" + testenv.Nobody + "/shop?w=1;tlsCRLFile=hunter2":                                  "is about TLS",
+		"mongodb://" + testenv.Nobody + "/shop?authMechanismProperties=AWS_SESSION_TOKEN:hunter2%":      "cannot use store URL",
+		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;tlsCAFile=ca.pem": "read the store's CA certificate",
+		"mongodb://" + testenv.Nobody + "/shop?tlsCertificateKeyFilePassword=hunter2%;w=1":              "cannot use store URL",
+		"mongodb://" + testenv.Nobody + "/shop?w=1;tlsCRLFile=hunter2":                                  "unsupported TLS parameter",
 	} {
 		_, err := stores.Open(t.Context(), address, stores.Options{})
 		if got := fmt.Sprintf("%+v", err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {

@@ -54,8 +54,8 @@ func TestServerIsCheckedAsTheURLAsks(t *testing.T) {
 		{"localhost:PORT/shop?ssl=true&ssl_ca_certs=DIR/ca.crt&ssl_certfile=DIR/client.crt&ssl_keyfile=DIR/client.key", accepted},
 		{"127.0.0.1:PORT/shop?tlsAllowInvalidHostnames=true&tlsCAFile=DIR/ca.crt&CLIENT", accepted},
 		{"127.0.0.1:PORT/shop?tlsInsecure=true&CLIENT", accepted},
-		{"127.0.0.1:PORT/shop?tlsCAFile=DIR/ca.crt&CLIENT&serverSelectionTimeoutMS=5000", "cannot be reached"},
-		{"localhost:PORT/shop?sslmode=verify-ca&sslrootcert=DIR/other.crt&CLIENT&serverSelectionTimeoutMS=5000", "cannot be reached"},
+		{"127.0.0.1:PORT/shop?tlsCAFile=DIR/ca.crt&CLIENT&serverSelectionTimeoutMS=5000", "cannot connect to the store"},
+		{"localhost:PORT/shop?sslmode=verify-ca&sslrootcert=DIR/other.crt&CLIENT&serverSelectionTimeoutMS=5000", "cannot connect to the store"},
 	} {
 		t.Run(strconv.Itoa(i), func(t *testing.T) {
 			t.Parallel()

@@ -40,9 +40,9 @@ func New(client redis.UniversalClient, opts ...idemredis.Option) (*idemredis.Sto
 		}
 	case nil:
 	default:
-		return nil, fmt.Errorf("idemgoredis: the client is a %T: pass a *redis.Client or a *redis.ClusterClient", client)
+		return nil, fmt.Errorf("idemgoredis: unsupported client type %T; pass a *redis.Client or *redis.ClusterClient", client)
 	}
-	return nil, errors.New("idemgoredis: the client is nil: open one with redis.NewClient or redis.NewClusterClient")
+	return nil, errors.New("idemgoredis: client must not be nil; create one with redis.NewClient or redis.NewClusterClient")
 }
 
 // contextReadDetector notices whether the hooks of a client read the context.

@@ -81,7 +81,7 @@ func (p longHandshakeTimeoutConnector) Connect(ctx context.Context) (driver.Conn
 	return p.connect(ctx, max(p.Handshake, HandshakeWait(len(p.Hosts), stores.Options{Timeout: GreetWait})))
 }
 
-var errWrongServerRole = errors.New("the server does not have the role that target_session_attrs asks for")
+var errWrongServerRole = errors.New("the server's role does not match target_session_attrs")
 
 // connect returns a connection to a suitable host. It begins with the host that was suitable last, so that a host that
 // hangs delays only the first connection after a failover.

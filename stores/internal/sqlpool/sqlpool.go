@@ -59,7 +59,7 @@ func (s Source) Greet(ctx context.Context, wait time.Duration) error {
 		err = ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("the store cannot be reached; check its URL: connect: %w", err)
+		return fmt.Errorf("cannot connect to the store (check its URL): %w", err)
 	}
 	return nil
 }

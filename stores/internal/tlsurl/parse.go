@@ -35,15 +35,15 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch apply := parsersByName[foldCaseAndSeparators(name)]; {
 		case apply == nil:
-			return s, "", fmt.Errorf("the parameter %q of the store's URL is about TLS, and is not supported: %s", name, tlsParameterAdvice)
+			return s, "", fmt.Errorf("unsupported TLS parameter %q in store URL; %s", name, tlsParameterAdvice)
 		case !apply(&s, values[name]):
-			return s, "", fmt.Errorf("the parameter %q of the store's URL has a value that is not supported: %s", name, tlsParameterAdvice)
+			return s, "", fmt.Errorf("unsupported value for parameter %q in store URL; %s", name, tlsParameterAdvice)
 		}
 	}
 	return s, strings.TrimSuffix(base+"?"+strings.Join(kept, "&"), "?"), nil
 }
 
-const tlsParameterAdvice = "write sslmode=verify-full, verify-ca, require or disable, and name files with sslrootcert, sslcert and sslkey"
+const tlsParameterAdvice = "set sslmode to verify-full, verify-ca, require, or disable, and specify files with sslrootcert, sslcert, and sslkey"
 
 // tlsParameterPattern matches the names of parameters that seem to be about TLS, and so must not be ignored. A name with a
 // dot is a setting of the application.

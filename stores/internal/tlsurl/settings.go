@@ -76,13 +76,13 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 
 	if s.CA != "" && s.CA != SystemCA {
-		authorities, err := Read("the CA", s.CA)
+		authorities, err := Read("CA certificate", s.CA)
 		if err != nil {
 			return nil, err
 		}
 		config.RootCAs = x509.NewCertPool()
 		if !config.RootCAs.AppendCertsFromPEM(authorities) {
-			return nil, errors.New("the CA of the store contains no certificate: name a file in the PEM format")
+			return nil, errors.New("the store's CA file contains no certificate; use a PEM file")
 		}
 	}
 
@@ -111,19 +111,19 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 }
 
 func (s Settings) keyPair() (tls.Certificate, error) {
-	certificate, err := Read("the client certificate", cmp.Or(s.Certificate, s.Key))
+	certificate, err := Read("client certificate", cmp.Or(s.Certificate, s.Key))
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	key, err := Read("the key of the client certificate", cmp.Or(s.Key, s.Certificate))
+	key, err := Read("client key", cmp.Or(s.Key, s.Certificate))
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return pair, fmt.Errorf("the client certificate of the store cannot be used: "+
-			"give sslcert with an unencrypted sslkey, or write sslrootcert if the file is that of a CA: %w", err)
+		return pair, fmt.Errorf("invalid client certificate for the store (pass sslcert with an unencrypted sslkey, "+
+			"or use sslrootcert for a CA file): %w", err)
 	}
 	return pair, nil
 }
@@ -138,7 +138,7 @@ func Read(what, file string) ([]byte, error) {
 	}
 	content, err := os.ReadFile(file) //nolint:gosec // the URL comes from the operator
 	if err != nil {
-		return nil, fmt.Errorf("%s of the store cannot be read: %w", what, err)
+		return nil, fmt.Errorf("read the store's %s: %w", what, err)
 	}
 	return content, nil
 }

@@ -68,7 +68,7 @@ func (d *Dialect) Compile(template, table string) Statement {
 	st.SQL = Placeholder.ReplaceAllStringFunc(text, func(name string) string {
 		p, ok := param.Named(name[1:])
 		if !ok {
-			panic(fmt.Sprintf("idemsql: no parameter %s in %s", name, template))
+			panic(fmt.Sprintf("idemsql: unknown parameter %s in %s", name, template))
 		}
 		if d.PlaceholderPrefix == "" {
 			st.Params = append(st.Params, p)

@@ -33,7 +33,7 @@ type Step struct {
 func (s *Schema) Steps(table string) []Step {
 	files, err := fs.Glob(s.Files, "schema/*.up.sql")
 	if err != nil || len(files) == 0 {
-		panic("idemsql: the files of the schema are missing") // cannot happen: the files are embedded
+		panic("idemsql: embedded schema files are missing") // cannot happen: the files are embedded
 	}
 	steps := make([]Step, len(files))
 	for i, up := range files { // in the order of their names

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 )
 
 // Verification is what [Dialect.Verify] looks at, and what it has found.
@@ -36,15 +37,14 @@ func (v *Verification) Refusef(format string, a ...any) error {
 		v.Warnf(format, a...)
 		return nil
 	}
-	return Unfit(format+" To accept this risk, use WithAcceptedRisk(RiskLostWrites), "+
-		`or write "acceptLostWrites: true" in the configuration of the gateway or of idemconfig.`, a...)
+	return Unfit(format+`, or accept the risk with WithAcceptedRisk(RiskLostWrites) or "acceptLostWrites: true"`, a...)
 }
 
 // Unfit returns an error that wraps [driver.ErrUnfit]. Use [Verification.Refusef] for a risk that a user may accept.
 func Unfit(format string, a ...any) error {
-	return fmt.Errorf("%w: %s", driver.ErrUnfit, fmt.Sprintf(format, a...))
+	return errs.Wrapf(driver.ErrUnfit, "%s", fmt.Sprintf(format, a...))
 }
 
 // AsynchronousReplica begins the warning of a replica that can lack acknowledged writes.
-const AsynchronousReplica = "The server has an asynchronous replica. If that is promoted, the latest claims and outcomes may be lost, " +
-	"and their functions run again. "
+const AsynchronousReplica = "the server has an asynchronous replica, so a failover can lose recent claims and outcomes and make " +
+	"functions run twice; "

@@ -18,9 +18,9 @@ func (d *Dialect) CheckVersion(version string) error {
 			return nil
 		}
 	}
-	return Unfit("The database is %s %s. Version %d.%d or later is needed. %s", d.Title, version, d.MinVersion[0], d.MinVersion[1],
-		cmp.Or(d.HowToUpgrade, "Upgrade the server."))
+	return Unfit("unsupported %s version %q: idem requires %d.%d or later; %s", d.Title, version, d.MinVersion[0], d.MinVersion[1],
+		cmp.Or(d.HowToUpgrade, "upgrade the server"))
 }
 
 // UseASupportedServer is the advice for a server that only imitates a supported database.
-const UseASupportedServer = "Keep the records in PostgreSQL, MySQL or MariaDB."
+const UseASupportedServer = "use PostgreSQL, MySQL, or MariaDB"

@@ -4,11 +4,11 @@ package row
 
 import (
 	"database/sql"
-	"fmt"
 	"math"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/errs"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -54,23 +54,23 @@ func (r *Record) Check() error {
 	var bad string
 	switch claimed := r.State == driver.StateClaimed; {
 	case r.Garbled:
-		bad = "damaged: a number cannot be parsed"
+		bad = "invalid number"
 	case !claimed && r.State != driver.StateCompleted && r.State != driver.StateUncertain && r.State != driver.StateReleased:
-		bad = "in no known state"
+		bad = "unknown state"
 	case claimed && !r.LeaseEnd.Valid:
-		bad = "claimed, but its lease has no end"
+		bad = "claim has no lease end"
 	case !claimed && !r.EndedAt.Valid:
-		bad = "not claimed, but has no time at which it ended"
+		bad = "missing end time"
 	case r.State == driver.StateCompleted && len(r.Outcome) == 0:
-		bad = "completed, but has no outcome"
+		bad = "completed without an outcome"
 	case r.OnLapse != driver.TakeOver && r.OnLapse != driver.Uncertain:
-		bad = "damaged: on_lapse is unknown"
+		bad = "unknown on_lapse value"
 	case len(r.Token) != len(driver.Token{}) || r.Fence <= 0 || r.Format <= 0:
-		bad = "damaged: the token, the fence or the format is missing"
+		bad = "missing token, fence, or format"
 	default:
 		return nil
 	}
-	return fmt.Errorf("%w: it is %s", driver.ErrCorrupt, bad)
+	return errs.Wrapf(driver.ErrCorrupt, "corrupt record: %s", bad)
 }
 
 // RetentionStart returns the time at which the retention begins: the end of the lease, or the time at which the record was

@@ -91,7 +91,7 @@ func toNamedValues(args []any) []sqldriver.NamedValue {
 // assignAll does what sql.Rows.Scan does, for the types that the store uses.
 func assignAll(targets []any, values []sqldriver.Value) (err error) {
 	if len(targets) != len(values) {
-		return fmt.Errorf("the row has %d columns instead of %d", len(values), len(targets))
+		return fmt.Errorf("row has %d columns, expected %d", len(values), len(targets))
 	}
 	for i, target := range targets {
 		switch target := target.(type) {

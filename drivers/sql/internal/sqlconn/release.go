@@ -78,7 +78,7 @@ func (c *Conn) Release() {
 }
 
 // StuckRemedy tells the user how to make the client close a connection that hangs.
-const StuckRemedy = "Set readTimeout in the DSN of MySQL, or connect_timeout in that of PostgreSQL."
+const StuckRemedy = "set readTimeout (MySQL) or connect_timeout (PostgreSQL) in the DSN"
 
 // closeWhenRequestReturns closes the connection when its abandoned request has returned.
 func (c *Conn) closeWhenRequestReturns(r *request) {
@@ -104,8 +104,8 @@ func (p *Pool) awaitAbortedRequest(returned <-chan struct{}) {
 	if p.watchdog != nil && !wait.For(context.Background(), returned, wait.ReplyTimeout) {
 		p.stuckConns.Add(1)
 		defer p.stuckConns.Add(-1)
-		p.config.Log.Logger().Warn("idemsql: the Go driver has not closed a connection that went silent, and the pool still counts it. " +
-			StuckRemedy)
+		p.config.Log.Logger().Warn("idemsql: an unresponsive connection is still occupying the pool",
+			"hint", "the Go driver has not closed it; "+StuckRemedy)
 	}
 	<-returned
 }

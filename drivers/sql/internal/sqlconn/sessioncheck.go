@@ -102,7 +102,7 @@ func (p *Pool) checkSessions(ctx context.Context, mayDial bool, onProgress func(
 	report = &sessionReport{startedAt: time.Now()}
 	defer func() {
 		if cause := recover(); cause != nil { // no caller could recover a panic in the watchdog's goroutine
-			report.err = fmt.Errorf("the client has panicked: %v", cause)
+			report.err = fmt.Errorf("database client panicked: %v", cause)
 		}
 	}()
 
@@ -124,7 +124,7 @@ func (p *Pool) checkSessions(ctx context.Context, mayDial bool, onProgress func(
 	return report
 }
 
-var errNoConnection = errors.New("all connections of the pool are in use")
+var errNoConnection = errors.New("all pool connections are in use")
 
 // sampleSessionsWithTimeout takes one sample on a pooled connection. It fails if the pool is full, or the sample takes too long.
 func (p *Pool) sampleSessionsWithTimeout(ctx context.Context, report *sessionReport) error {

@@ -77,7 +77,7 @@ func TestErrorAfterAnEscapedWriteSaysWhetherTheKeyCouldNotBeBlocked(t *testing.T
 				}, idem.On(op))
 				_ = tx.Rollback() // SQLite refuses a rollback after its own
 
-				if !errors.Is(err, idem.ErrOutcomeUnknown) || strings.Contains(err.Error(), "could not be blocked") != row.storeFails {
+				if !errors.Is(err, idem.ErrOutcomeUnknown) || strings.Contains(err.Error(), "could not block the key") != row.storeFails {
 					t.Errorf("got %v, want an unknown outcome that mentions the unblocked key: %t", err, row.storeFails)
 				}
 			})

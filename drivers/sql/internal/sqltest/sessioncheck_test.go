@@ -51,7 +51,7 @@ func questionWarning(b *bundle) string {
 	b.t.Helper()
 	warnings, err := verify(b.Store)
 	testenv.Must(b.t, err)
-	i := slices.IndexFunc(warnings, func(w string) bool { return strings.Contains(w, "connections that hang are not replaced") })
+	i := slices.IndexFunc(warnings, func(w string) bool { return strings.Contains(w, "unresponsive connections are not replaced") })
 	if i < 0 {
 		return ""
 	}
@@ -69,7 +69,7 @@ func TestVerifyNamesTheViewThatTheLoginMayNotRead(t *testing.T) {
 				t.Errorf("%s, with all views: got %q, want no warning", s.driver, got)
 			}
 			admin.db.MustExec("REVOKE SELECT ON " + view + " FROM PUBLIC")
-			if got := questionWarning(b); !strings.Contains(got, "view "+view) || !strings.Contains(got, "Grant") {
+			if got := questionWarning(b); !strings.Contains(got, "view "+view) || !strings.Contains(got, "grant the user SELECT") {
 				t.Errorf("%s, without %s: got %q, want a warning that says what to grant", s.driver, view, got)
 			}
 			admin.db.MustExec("GRANT SELECT ON " + view + " TO PUBLIC")

@@ -28,14 +28,14 @@ func TestVerifyNamesEachMissingPrivilege(t *testing.T) {
 		t.Helper()
 		admin := s.open(t)
 		b := s.restricted(t, admin)
-		if warnings, err := verify(b.Store, driver.AtLeastOnce); err != nil || strings.Contains(strings.Join(warnings, ""), "refuses") {
+		if warnings, err := verify(b.Store, driver.AtLeastOnce); err != nil || strings.Contains(strings.Join(warnings, ""), "the server rejected") {
 			t.Errorf("with all privileges: got %q, %v; want no refusal", warnings, err)
 		}
 		var user string
 		testenv.Must(t, b.db.Get(&user, "SELECT CURRENT_USER"))
 		for _, privilege := range []string{"INSERT", "UPDATE", "DELETE"} {
 			admin.db.MustExec("REVOKE " + privilege + " ON " + b.table + " FROM " + strings.TrimSuffix(user, "@%"))
-			b.wantWarning("refuses " + privilege)
+			b.wantWarning("the server rejected " + privilege)
 		}
 	})
 }
@@ -46,7 +46,7 @@ func TestVerifyNoticesATableThatCanLoseOrHideRecords(t *testing.T) {
 	b := s.open(t)
 	b.db.MustExec("ALTER TABLE " + b.table + " SET UNLOGGED, ENABLE ROW LEVEL SECURITY")
 	b.wantWarning("SET LOGGED")
-	s.restricted(t, b).wantWarning("Row-level security")
+	s.restricted(t, b).wantWarning("row-level security")
 }
 
 func TestPurgeWorksWithSafeUpdates(t *testing.T) {

@@ -34,8 +34,8 @@ func TestVerifyChecksWhetherAPowerFailureCanUndoCommits(t *testing.T) {
 		{"journal_mode(WAL) synchronous(FULL)", false, "busy_timeout=0"},
 		{"journal_mode(WAL) synchronous(EXTRA)", false, ""},
 		{"journal_mode(DELETE) synchronous(FULL)", true, "power failure"},
-		{"journal_mode(DELETE) synchronous(EXTRA)", false, "wait for each other"},
-		{"journal_mode(TRUNCATE) synchronous(FULL)", false, "wait for each other"},
+		{"journal_mode(DELETE) synchronous(EXTRA)", false, "block each other"},
+		{"journal_mode(TRUNCATE) synchronous(FULL)", false, "block each other"},
 		{"journal_mode(MEMORY) synchronous(FULL)", true, "power failure"},
 	} {
 		path := filepath.Join(t.TempDir(), "x.db")

@@ -77,8 +77,8 @@ var schemaFiles embed.FS
 // recognisesVersion accepts every version string that names no other server, because MySQL's version string is only a number.
 func recognisesVersion(version string) (bool, error) {
 	if strings.Contains(version, "TiDB") {
-		return false, dialect.Unfit("The server is TiDB (%s). It uses the protocol of MySQL, but LAST_INSERT_ID(expr) and SYSDATE work differently, "+
-			"so that several claims of a key would be granted. %s", version, dialect.UseASupportedServer)
+		return false, dialect.Unfit("unsupported server TiDB (%s): LAST_INSERT_ID(expr) and SYSDATE differ from MySQL's, "+
+			"so it would grant several claims on one key; %s", version, dialect.UseASupportedServer)
 	}
 	return !isVitess(version), nil
 }

@@ -24,22 +24,23 @@ func semisynchronousRisks(variables map[string]string, replicas int) (warnings [
 	}
 	if variables[prefix+"enabled"] != variableOn {
 		if replicas > 0 {
-			warnings = append(warnings, dialect.AsynchronousReplica+"Use semisynchronous replication.")
+			warnings = append(warnings, dialect.AsynchronousReplica+"use semisynchronous replication")
 		}
 		return warnings
 	}
 
 	if variables[prefix+"wait_point"] == "AFTER_COMMIT" {
-		warnings = append(warnings, "With "+prefix+"wait_point=AFTER_COMMIT, other calls read an outcome before a replica has it. Set it to AFTER_SYNC.")
+		warnings = append(warnings, "with "+prefix+"wait_point=AFTER_COMMIT, other calls can read an outcome before a replica has it; "+
+			"set it to AFTER_SYNC")
 	}
 	const day = 24 * 60 * 60 * 1000 // in ms
 	if ms, err := strconv.ParseUint(variables[prefix+"timeout"], 10, 64); err == nil && ms < day {
-		warnings = append(warnings, "With "+prefix+"timeout="+variables[prefix+"timeout"]+", the server acknowledges writes that no replica has "+
-			"once it has waited that many ms. If a replica is promoted then, functions run again. Set it to 4294967295.")
+		warnings = append(warnings, "with "+prefix+"timeout="+variables[prefix+"timeout"]+", the server acknowledges unreplicated writes "+
+			"after that many milliseconds, so a failover can make functions run twice; set it to 4294967295")
 	}
 	if needed, _ := strconv.Atoi(variables[prefix+count]); replicas > max(needed, 1) { // MariaDB waits for one
-		warnings = append(warnings, "A commit waits for only some of the replicas. If one is promoted that lacks it, functions run again. "+
-			"Let the failover choose the replica that is furthest ahead.")
+		warnings = append(warnings, "commits wait for only some replicas, so promoting one that lags can make functions run twice; "+
+			"configure failover to choose the most up-to-date replica")
 	}
 	return warnings
 }

@@ -18,8 +18,8 @@ func readSettings(ctx context.Context, db *sql.DB, unprepared bool) (dialect.Set
 		return dialect.Settings{}, err
 	}
 	if autocommit == 0 {
-		return dialect.Settings{}, dialect.Unfit("With autocommit=0, no record would be committed. " +
-			"Leave autocommit out of the DSN and of the server's settings, or set it to 1.")
+		return dialect.Settings{}, dialect.Unfit("with autocommit=0, records would never be committed; " +
+			"set it to 1, or remove it from the DSN and the server's settings")
 	}
 	most := packet - statementOverheadBytes
 	if unprepared {

@@ -28,18 +28,18 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	case err != nil:
 		return err
 	case !strings.EqualFold(engine, "InnoDB"):
-		return dialect.Unfit("The engine of the table %s is %s, which has no transactions. Run ALTER TABLE %s ENGINE = InnoDB.",
+		return dialect.Unfit("table %s uses the %s engine, which does not support transactions; run ALTER TABLE %s ENGINE = InnoDB",
 			v.Table, engine, v.Table)
 	case strings.Contains(mode, "SIMULTANEOUS_ASSIGNMENT"):
-		return dialect.Unfit("sql_mode contains SIMULTANEOUS_ASSIGNMENT, with which the statements of idem do not work. Remove it.")
+		return dialect.Unfit("sql_mode includes SIMULTANEOUS_ASSIGNMENT, which breaks idem's statements; remove it")
 	case strings.Contains(mode, "EMPTY_STRING_IS_NULL"):
-		return dialect.Unfit("sql_mode contains EMPTY_STRING_IS_NULL, with which idem cannot read its records. Remove it.")
+		return dialect.Unfit("sql_mode includes EMPTY_STRING_IS_NULL, which prevents idem from reading its records; remove it")
 	}
 	if err := checkDataLossRisks(ctx, v); err != nil {
 		return err
 	}
 	if readOnly != "0" && readOnly != "OFF" { // MariaDB 12 returns names instead of numbers
-		v.Warnf("The server is read-only. Calls fail, unless the user has the privilege to write.")
+		v.Warnf("the server is read-only, so calls fail unless the user has the privilege to write anyway")
 	}
 	if logBin != 0 {
 		if err := checkBinlog(ctx, v); err != nil {
@@ -49,11 +49,11 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	if flush == 1 && (logBin == 0 || sync == 1) {
 		return nil
 	}
-	const text = "With innodb_flush_log_at_trx_commit=%d and sync_binlog=%d, a crash of the server may undo "
+	const text = "with innodb_flush_log_at_trx_commit=%d and sync_binlog=%d, a server crash can "
 	if v.Guarantees.Has(driver.AtMostOnce) {
-		return v.Refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to 1.", flush, sync)
+		return v.Refusef(text+"make AtMostOnce functions run twice; set both to 1", flush, sync)
 	}
-	v.Warnf(text+"the latest outcomes. Then their functions run again. Set both to 1.", flush, sync)
+	v.Warnf(text+"lose recent outcomes and make their functions run again; set both to 1", flush, sync)
 	return nil
 }
 
@@ -64,11 +64,11 @@ func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
 		return err
 	}
 	if doublewrite := variables["innodb_doublewrite"]; doublewrite == variableOff || doublewrite == "DETECT_ONLY" {
-		v.Warnf("With innodb_doublewrite=%s, a power failure may damage records, unless the storage writes pages atomically.", doublewrite)
+		v.Warnf("with innodb_doublewrite=%s, a power failure can corrupt records unless the storage writes pages atomically", doublewrite)
 	}
 	if variables["group_replication_single_primary_mode"] == variableOn && variables["group_replication_consistency"] == "EVENTUAL" {
-		v.Warnf("With group_replication_consistency=EVENTUAL, a new primary answers before it has applied the latest claims. " +
-			"Then their outcomes are not stored. Set it to BEFORE_ON_PRIMARY_FAILOVER.")
+		v.Warnf("with group_replication_consistency=EVENTUAL, a new primary responds before applying recent claims, " +
+			"so their outcomes are not stored; set it to BEFORE_ON_PRIMARY_FAILOVER")
 	}
 
 	checkReplicas(ctx, v, variables)
@@ -87,6 +87,5 @@ func checkBinlog(ctx context.Context, v *dialect.Verification) error {
 	case err != nil || format != "STATEMENT":
 		return err
 	}
-	return v.Refusef("With binlog_format=STATEMENT, the records on replicas differ from those on the server. " +
-		"Set it to ROW.")
+	return v.Refusef("with binlog_format=STATEMENT, records on replicas differ from the primary's; set it to ROW")
 }

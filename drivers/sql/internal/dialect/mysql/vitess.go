@@ -12,8 +12,8 @@ import (
 var Vitess = func() dialect.Dialect {
 	d := Dialect
 	d.Recognises = func(version string) (bool, error) { return isVitess(version), nil }
-	d.WhyNoExactlyOnce = "the server is Vitess or PlanetScale, which commits a transaction shard by shard, " +
-		"so it may store the outcome and lose the function's writes, and which does not release the locks of keys"
+	d.WhyNoExactlyOnce = "Vitess and PlanetScale do not release key locks, and commit one shard at a time, " +
+		"which can store the outcome but lose the function's writes"
 	return d
 }()
 

@@ -64,8 +64,8 @@ var schemaFiles embed.FS
 
 func recognisesVersion(version string) (bool, error) {
 	if strings.Contains(version, "CockroachDB") || strings.Contains(version, "-YB-") {
-		return false, dialect.Unfit("The server is %s. It uses the protocol of PostgreSQL, but idem is not tested there, "+
-			"and needs advisory locks that work as in PostgreSQL. %s", version, dialect.UseASupportedServer)
+		return false, dialect.Unfit("unsupported server %q: idem is not tested on it and requires PostgreSQL's advisory locks; %s",
+			version, dialect.UseASupportedServer)
 	}
 	return strings.HasPrefix(version, "PostgreSQL"), nil
 }

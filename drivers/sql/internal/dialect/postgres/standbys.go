@@ -30,15 +30,15 @@ func checkStandbys(ctx context.Context, v *dialect.Verification) error {
 	}
 	switch {
 	case unlisted > 0:
-		v.Warnf(dialect.AsynchronousReplica + "List each standby that can be promoted in synchronous_standby_names, and set synchronous_commit=on.")
+		v.Warnf(dialect.AsynchronousReplica + "list every promotable standby in synchronous_standby_names and set synchronous_commit=on")
 	case max(listed, len(wanted.names)) > wanted.needed:
-		v.Warnf("With synchronous_standby_names=%q, a commit waits for only %d of the standbys. If one is promoted that lacks it, "+
-			"functions run again. Make commits wait for all of them, or let the failover choose the standby that is furthest ahead.",
+		v.Warnf("with synchronous_standby_names=%q, commits wait for only %d of the standbys, "+
+			"so promoting one that lags can make functions run twice; wait for all of them, or fail over to the most up-to-date one",
 			setting, wanted.needed)
 	}
 	if listed < wanted.needed {
-		v.Warnf("With synchronous_standby_names=%q, a commit waits for %d of the standbys, but %d are connected. "+
-			"No call with a new key succeeds until they are back.", setting, wanted.needed, listed)
+		v.Warnf("with synchronous_standby_names=%q, commits wait for %d of the standbys, but %d are connected; "+
+			"calls with new keys cannot succeed until enough reconnect", setting, wanted.needed, listed)
 	}
 	return nil
 }

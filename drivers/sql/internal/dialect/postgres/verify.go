@@ -24,7 +24,7 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	case err != nil:
 		return err
 	case recovery:
-		return dialect.Unfit("The server is a standby, which accepts no writes. Connect to the primary.")
+		return dialect.Unfit("the server is a read-only standby; connect to the primary")
 	}
 	if err := checkDataLossRisks(ctx, v); err != nil {
 		return err
@@ -35,11 +35,11 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 	if err := checkPooler(ctx, v); err != nil || commit != "off" && fsync == "on" {
 		return err
 	}
-	const text = "With synchronous_commit=%s and fsync=%s, a crash of the server may undo "
+	const text = "with synchronous_commit=%s and fsync=%s, a server crash can "
 	if v.Guarantees.Has(driver.AtMostOnce) {
-		return v.Refusef(text+"acknowledged claims. Then AtMostOnce functions run again. Set both to on.", commit, fsync)
+		return v.Refusef(text+"make AtMostOnce functions run twice; set both to on", commit, fsync)
 	}
-	v.Warnf(text+"the latest outcomes. Then their functions run again. Set both to on.", commit, fsync)
+	v.Warnf(text+"lose recent outcomes and make their functions run again; set both to on", commit, fsync)
 	return nil
 }
 
@@ -56,8 +56,8 @@ func checkErrorsHaveSQLState(ctx context.Context, v *dialect.Verification) error
 	if ctx.Err() != nil || v.Dialect.IsConnLost(err) {
 		return err
 	}
-	return dialect.Unfit("The errors of the Go driver %T do not show their SQLSTATE, so idem cannot tell a deadlock from a failure of your function. "+
-		"Use lib/pq, pgx or bun's pgdriver, and let wrappers keep the errors of the driver.", v.DB.Driver())
+	return dialect.Unfit("errors from Go driver %T have no SQLSTATE, so idem cannot tell a deadlock from your function's failure; "+
+		"use lib/pq, pgx, or bun's pgdriver, and have wrappers preserve the driver's errors", v.DB.Driver())
 }
 
 // checkDataLossRisks warns of ways to lose records that do not depend on how commits are flushed.
@@ -67,30 +67,29 @@ func checkDataLossRisks(ctx context.Context, v *dialect.Verification) error {
 SELECT relpersistence <> 'p', current_setting('full_page_writes') = 'off', row_security_active(oid)
 FROM pg_class WHERE oid = to_regclass('{table}')`, v.Table)).Scan(&unlogged, &tornPages, &filtered)
 	if errors.Is(err, sql.ErrNoRows) {
-		return dialect.Unfit("there is no table %s, although it has a version table: restore it", v.Table)
+		return dialect.Unfit("table %s is missing although its version table exists; restore it", v.Table)
 	}
 	if err != nil {
 		return err
 	}
 
 	if err := checkStandbys(ctx, v); err != nil {
-		v.Warnf("It is not known whether the server has an asynchronous standby (%v).", err)
+		v.Warnf("cannot check whether the server has an asynchronous standby: %v", err)
 	}
 	if unlogged {
-		v.Warnf("The table %s is not logged, so a crash empties it, and functions run again. Run ALTER TABLE %[1]s SET LOGGED.", v.Table)
+		v.Warnf("table %s is unlogged, so a crash empties it and functions run again; run ALTER TABLE %[1]s SET LOGGED", v.Table)
 	}
 	if tornPages {
-		v.Warnf("With full_page_writes=off, a power failure may damage records, unless the storage writes pages atomically.")
+		v.Warnf("with full_page_writes=off, a power failure can corrupt records unless the storage writes pages atomically")
 	}
 	if filtered {
-		v.Warnf("Row-level security applies to the table %s. Calls fail or lose their outcomes unless its policies allow every row.", v.Table)
+		v.Warnf("row-level security applies to table %s, so calls fail or lose their outcomes unless its policies allow every row", v.Table)
 	}
 	return nil
 }
 
-const poolerAdvice = "There is a connection pooler in transaction mode, such as PgBouncer, " +
-	"and prepared statements do not work through it. Use WithoutPreparedStatements, " +
-	"and add binary_parameters=yes to the DSN of lib/pq, or default_query_exec_mode=exec to that of pgx."
+const poolerAdvice = "prepared statements fail through this transaction-mode pooler (such as PgBouncer); " +
+	"use WithoutPreparedStatements, and add binary_parameters=yes (lib/pq) or default_query_exec_mode=exec (pgx) to the DSN"
 
 // checkPooler returns an error if a connection pooler in transaction mode breaks prepared statements. It recognises such a
 // pooler if two connections get the same session. Prepared statements may work nevertheless, because some poolers
@@ -109,8 +108,8 @@ func checkPooler(ctx context.Context, v *dialect.Verification) error {
 		return err
 	}
 	if shared && v.Unprepared && failure.DeclaredIn(v.DB.Driver(), "github.com/lib/pq") {
-		v.Warnf("There is a connection pooler in transaction mode. " +
-			"Add binary_parameters=yes to the DSN of lib/pq, unless it is there; idem cannot see it. Without it, some statements fail.")
+		v.Warnf("detected a transaction-mode pooler, where some lib/pq statements fail without binary_parameters=yes; " +
+			"make sure that the DSN has it, because idem cannot check")
 	}
 	return nil
 }
@@ -179,7 +178,7 @@ func (p *poolerProbe) sharesSessionWithSecondConn(ctx context.Context) (shared b
 	defer cancel()
 	other, err := p.DB.Conn(waiting)
 	if err != nil && waiting.Err() != nil && ctx.Err() == nil {
-		p.Warnf("The pool gave no second connection within %v, so idem could not look for a connection pooler.", secondConnTimeout)
+		p.Warnf("skipped the check for a connection pooler because no second connection was available within %v", secondConnTimeout)
 		return false, nil
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ var Dialect = dialect.Dialect{
 	VersionQuery: `SELECT sqlite_version()`,
 	Recognises:   func(string) (bool, error) { return true, nil },
 	MinVersion:   [2]int{3, 42},
-	HowToUpgrade: "SQLite is a part of your Go driver, so upgrade that, for example with go get github.com/mattn/go-sqlite3@latest.",
+	HowToUpgrade: "upgrade your Go driver, which bundles SQLite (for example, go get github.com/mattn/go-sqlite3@latest)",
 
 	Now:     nowSQL,
 	Started: nowSQL,

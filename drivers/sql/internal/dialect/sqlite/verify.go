@@ -26,34 +26,33 @@ func verify(ctx context.Context, v *dialect.Verification) error {
 		return err
 	}
 	journal = strings.ToLower(journal)
-	advice := fmt.Sprintf("With modernc.org/sqlite, open the pool with idemsql.SQLiteDSN(%q). With mattn/go-sqlite3, "+
-		"put _journal_mode=WAL&_synchronous=FULL&_busy_timeout=5000&_txlock=immediate into the DSN.", file)
+	advice := fmt.Sprintf("use idemsql.SQLiteDSN(%q) for modernc.org/sqlite, "+
+		"or add _journal_mode=WAL&_synchronous=FULL&_busy_timeout=5000&_txlock=immediate to the DSN for mattn/go-sqlite3", file)
 	atMostOnce := v.Guarantees.Has(driver.AtMostOnce)
 	switch {
 	case file == "":
-		v.Warnf("The database is in memory: other processes do not see its records, and they are lost when this process ends.")
+		v.Warnf("the database is in memory, so its records are invisible to other processes and lost when this one exits")
 		if atMostOnce {
-			return v.Refusef("The database is in memory. " +
-				"After the end of the process, AtMostOnce functions may run again.")
+			return v.Refusef("the database is in memory, so AtMostOnce functions can run again after a restart; use a database file")
 		}
 		return nil
 	case journal == "off" && v.Guarantees.Has(driver.ExactlyOnce):
-		return dialect.Unfit("With journal_mode=off, SQLite cannot roll back a transaction, and ExactlyOnce needs that. %s", advice)
+		return dialect.Unfit("with journal_mode=off, SQLite cannot roll back transactions, which ExactlyOnce requires; %s", advice)
 	case isDurable(journal, synchronous):
 	case atMostOnce:
-		if err := v.Refusef("With journal_mode=%s and synchronous=%d, a power failure may undo acknowledged claims. "+
-			"Then AtMostOnce functions run again. %s", journal, synchronous, advice); err != nil {
+		if err := v.Refusef("with journal_mode=%s and synchronous=%d, a power failure can make AtMostOnce functions run twice; %s",
+			journal, synchronous, advice); err != nil {
 			return err
 		}
 	default:
-		v.Warnf("With journal_mode=%s and synchronous=%d, a power failure may undo the latest outcomes. "+
-			"Then their functions run again. %s", journal, synchronous, advice)
+		v.Warnf("with journal_mode=%s and synchronous=%d, a power failure can lose recent outcomes and make their functions run again; %s",
+			journal, synchronous, advice)
 	}
 	if journal != "wal" {
-		v.Warnf("With journal_mode=%s, readers and writers wait for each other. %s", journal, advice)
+		v.Warnf("with journal_mode=%s, readers and writers block each other; %s", journal, advice)
 	}
 	if timeout == 0 {
-		v.Warnf("With busy_timeout=0, your own statements fail while another connection writes. %s", advice)
+		v.Warnf("with busy_timeout=0, your own statements fail while another connection is writing; %s", advice)
 	}
 	return nil
 }
@@ -78,14 +77,13 @@ func checkWritableAndGuardable(ctx context.Context, v *dialect.Verification) err
 		return err
 	}
 	if queryOnly {
-		v.Warnf("With query_only, calls with new keys fail. Remove it from the DSN.")
+		v.Warnf("with query_only, calls with new keys fail; remove it from the DSN")
 	}
 	return v.Conn.Raw(func(conn any) error {
 		if _, ok := findRegisterCommitHook(conn); !ok && v.Guarantees.Has(driver.ExactlyOnce) {
-			v.Warnf("The connection (%T) gives no access to SQLite's commit hook. So each ExactlyOnce call creates triggers on all tables, which is slow, "+
-				"needs SQLite 3.37, and does not keep a write to a virtual table from being committed after a rollback. "+
-				"Use modernc.org/sqlite or mattn/go-sqlite3, and give a wrapper the method "+
-				"Unwrap() driver.Conn.", conn)
+			v.Warnf("connection %T hides SQLite's commit hook, so each ExactlyOnce call creates triggers on all tables, "+
+				"which is slow and can leave virtual table writes committed after a rollback; "+
+				"use modernc.org/sqlite or mattn/go-sqlite3, and give any wrapper an Unwrap() driver.Conn method", conn)
 		}
 		return nil
 	})
