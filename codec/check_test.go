@@ -195,14 +195,14 @@ func TestValueOfAnOlderTypeIsReadIfItFits(t *testing.T) {
 		t.Errorf("got %+v, %v, want only the field that both versions have", read, err)
 	}
 	for want, target := range map[string]any{
-		"cannot be read as int8":   new(struct{ Kept int8 }),
-		"cannot be read as string": new(struct{ Kept string }),
-		"the stored value is nil": new(struct {
+		"cannot decode a number into int8":   new(struct{ Kept int8 }),
+		"cannot decode a number into string": new(struct{ Kept string }),
+		"cannot decode nil into": new(struct {
 			Before int `msgpack:"before"`
 		}),
-		"value is a list, which":      new(struct{ Gone string }),
-		"value is a list of length 1": new(struct{ Gone [2]string }),
-		"the stored value is a map":   new([]int),
+		"decode a list into":        new(struct{ Gone string }),
+		"decode a list of length 1": new(struct{ Gone [2]string }),
+		"cannot decode a map":       new([]int),
 	} {
 		if err := codec.MessagePack().Decode(old, target); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%T: got the error %v, want %q", target, err, want)

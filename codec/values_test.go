@@ -127,9 +127,9 @@ func TestRefusalNamesTheField(t *testing.T) {
 		value any
 		want  string
 	}{
-		{codec.MessagePack(), &struct{ Lines []line }{}, ".Lines[].Body is a io.Reader"},
+		{codec.MessagePack(), &struct{ Lines []line }{}, ".Lines[].Body of type io.Reader"},
 		{codec.MessagePack(), &reward{}, "reward.Points"},
-		{codec.MessagePack(), &struct{ Meta map[string]any }{map[string]any{"a": Public{}}}, ".Meta[] is a codec_test.Public"},
+		{codec.MessagePack(), &struct{ Meta map[string]any }{map[string]any{"a": Public{}}}, ".Meta[] of type codec_test.Public"},
 		{codec.MessagePack(), &struct{ Total shownFee }{shownFee{cents: 5}}, ".Total.cents"},
 		{codec.JSON(), &struct{ Count any }{1}, ".Count"},
 		{codec.JSON(), &struct{ Tags *[]string }{new([]string)}, ".Tags"},

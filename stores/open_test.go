@@ -153,7 +153,7 @@ func TestErrorNamesTheMissingImport(t *testing.T) {
 	t.Parallel()
 
 	for scheme, path := range map[string]string{"mongodb": "mongo/mongourl", "mongodb+srv": "mongo/mongourl", "dynamodb": "dynamodb/dynamodburl"} {
-		want := "import the package github.com/idem-go/idem/drivers/" + path
+		want := "import github.com/idem-go/idem/drivers/" + path
 		_, err := stores.Open(t.Context(), scheme+"://"+testenv.Nobody+"/shop", stores.Options{})
 		if !errors.Is(err, stores.ErrUnknownScheme) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want ErrUnknownScheme with %q", scheme, err, want)

@@ -32,6 +32,15 @@ func TestFailedConditionIsTheFunctionsOwnErrorAndVoidsItsResult(t *testing.T) {
 	}
 }
 
+func TestConditionThatKeepsFailingWithoutAnErrorSuggestsPassingOne(t *testing.T) {
+	t.Parallel()
+	tab := newTable(t)
+	op := idem.On(newOperation(t, tab.open(t), idem.ExactlyOnce))
+	testenv.Must(t, idem.Do(t.Context(), "first", tab.reserve("1A", nil), op))
+
+	wantError(t, idem.Do(t.Context(), "second", tab.reserve("1A", nil), op), idem.ErrStore, "pass Write a non-nil conditionErr")
+}
+
 func TestThrottledCommitIsResentWithoutAnotherRun(t *testing.T) {
 	t.Parallel()
 	const maxCommits = 8

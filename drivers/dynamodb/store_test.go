@@ -23,7 +23,7 @@ func TestNewRejectsInvalidArguments(t *testing.T) {
 		"not an ARN":               testenv.ErrorOf(idemdynamodb.New(client, "arn:aws:dynamodb:us-east-1:123456789012:table/idem")),
 		"option must not be nil":   testenv.ErrorOf(idemdynamodb.New(client, "idem", nil)),
 		"WithClockSkew(-1s)":       testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(-time.Second))),
-		"use 0 to 1m0s":            testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(time.Hour))),
+		"between 0 and 1m0s":       testenv.ErrorOf(idemdynamodb.New(client, "idem", idemdynamodb.WithClockSkew(time.Hour))),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want one with %q", err, want)

@@ -27,12 +27,12 @@ func TestVerifyNamesWhatIsWrongWithTheSchema(t *testing.T) {
 	changed := func(from, to string) string { return strings.ReplaceAll(dynamo.TableDefinition, from, to) }
 
 	for message, definition := range map[string]string{
-		`it has the partition key "id" (S) and no sort key`: dynamo.PlainTableDefinition,
-		`the sort key "SK" (S), but needs`:                  changed(`"sk"`, `"SK"`),
-		`the sort key "due_at" (S), but needs`:              changed(`"N"`, `"S"`),
-		`is missing global secondary index "due"`:           changed(`"due"`, `"other"`),
-		`is missing global secondary index "unknown"`:       changed(`"unknown"`, `"other"`),
-		`must include the "generation" attribute`:           changed(`"generation"`, `"other"`),
+		`has partition key "id" (S) and no sort key`:  dynamo.PlainTableDefinition,
+		`sort key "SK" (S), but needs`:                changed(`"sk"`, `"SK"`),
+		`sort key "due_at" (S), but the index needs`:  changed(`"N"`, `"S"`),
+		`is missing global secondary index "due"`:     changed(`"due"`, `"other"`),
+		`is missing global secondary index "unknown"`: changed(`"unknown"`, `"other"`),
+		`must project attribute "generation"`:         changed(`"generation"`, `"other"`),
 	} {
 		tab.name = tab.proxy.CreateTableFrom(t, definition)
 		wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, message)
@@ -63,7 +63,7 @@ func TestVerifyChecksTheTTL(t *testing.T) {
 	tab.proxy.Call(t, "UpdateTimeToLive", dynamo.Object{
 		"TableName": tab.name, "TimeToLiveSpecification": dynamo.Object{"Enabled": true, "AttributeName": "retention"},
 	})
-	wantError(t, testenv.ErrorOf(tab.verify(t, driver.ExactlyOnce)), driver.ErrUnfit, `its TTL attribute is "retention"`)
+	wantError(t, testenv.ErrorOf(tab.verify(t, driver.ExactlyOnce)), driver.ErrUnfit, `has TTL attribute "retention"`)
 }
 
 func TestThrottledTTLCheckDoesNotStopAProcessFromStarting(t *testing.T) {
@@ -111,7 +111,7 @@ func TestVerifyRejectsAnIndexThatIsStillBeingBuilt(t *testing.T) {
 	t.Parallel()
 	tab := newTable(t)
 	tab.changeDescription(func(d *types.TableDescription) { d.GlobalSecondaryIndexes[0].IndexStatus = types.IndexStatusCreating })
-	wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "is CREATING")
+	wantError(t, testenv.ErrorOf(tab.verify(t, driver.AtLeastOnce)), driver.ErrUnfit, "in state CREATING")
 }
 
 func TestVerifyAsksWhetherATableWithAStreamIsALegacyGlobalTable(t *testing.T) {

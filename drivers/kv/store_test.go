@@ -25,12 +25,12 @@ func TestNewSaysWhatIsWrong(t *testing.T) {
 		t.Error("New accepted a nil backend")
 	}
 	for want, option := range map[string]Option{
-		"must not be nil":     nil,
-		"(-1s): use 0 to":     WithClockSkew(-time.Second),
-		"(1h0m0s): use 0 to":  WithClockSkew(time.Hour),
-		"use 8192 or more":    WithMaxValueSize(1000),
-		"requires a function": WithClock(nil),
-		"a time after 1970":   WithClock(func() time.Time { return time.Time{} }),
+		"must not be nil":                 nil,
+		"(-1s); must be between 0 and":    WithClockSkew(-time.Second),
+		"(1h0m0s); must be between 0 and": WithClockSkew(time.Hour),
+		"must be at least 8192":           WithMaxValueSize(1000),
+		"requires a function":             WithClock(nil),
+		"a time after 1970":               WithClock(func() time.Time { return time.Time{} }),
 	} {
 		if _, err := New(&kvmem.Backend{}, option); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %q", err, want)

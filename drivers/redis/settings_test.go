@@ -14,7 +14,7 @@ func TestVerifyKnowsWhenTheServerSyncs(t *testing.T) {
 	t.Parallel()
 	for want, settings := range map[string][]string{
 		"never syncs":               {"--appendfsync", "no"},
-		"up to a second":            {"--appendfsync", "everysec"},
+		"claims wait up to 1s":      {"--appendfsync", "everysec"},
 		"no-appendfsync-on-rewrite": {"--no-appendfsync-on-rewrite", "yes"},
 	} {
 		var opts []idemredis.Option

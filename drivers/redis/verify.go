@@ -194,8 +194,7 @@ func (v *verification) checkReplication(m node) {
 	replicas := int(infoNumber(m, "connected_slaves"))
 	switch {
 	case replicas < v.waitReplicas:
-		v.warnf("no function can run, because only %d replicas are connected and WithWaitReplicas requires %d; "+
-			"connect more replicas or lower WithWaitReplicas",
+		v.warnf("only %d of %d required replicas are connected, so no function can run; connect more or lower WithWaitReplicas",
 			replicas, v.waitReplicas)
 	case replicas > 0 && v.waitReplicas == 0:
 		v.reportRiskf(RiskFailover, "replication is asynchronous, so a failover can lose recent claims and outcomes and make functions run twice; "+

@@ -58,7 +58,7 @@ func TestVerifyChecksTheSettings(t *testing.T) {
 		"everysec, accepted":    {[]string{"--appendonly", "yes"}, []idemredis.Option{accepted}, atMostOnce, false, "appendfsync always"},
 		"everysec, replicas": {
 			[]string{"--appendonly", "yes"},
-			[]idemredis.Option{idemredis.WithWaitReplicas(1, time.Second)}, atMostOnce, false, "appendfsync is everysec",
+			[]idemredis.Option{idemredis.WithWaitReplicas(1, time.Second)}, atMostOnce, false, "with appendfsync everysec, the last second",
 		},
 		"never fsync, replicas": {
 			[]string{"--appendonly", "yes", "--appendfsync", "no"},
@@ -113,7 +113,7 @@ func TestVerifyChecksReplicas(t *testing.T) {
 		unfit bool
 		text  string
 	}{
-		"no wait, AtLeastOnce": {nil, driver.AtLeastOnce, false, "WithWaitReplicas(1, …)"},
+		"no wait, AtLeastOnce": {nil, driver.AtLeastOnce, false, "WithWaitReplicas(1, timeout)"},
 		"no wait, AtMostOnce":  {nil, driver.AtMostOnce, true, `WithAcceptedRisk(RiskFailover) or "acceptFailover: true"`},
 		"no wait, accepted":    {[]idemredis.Option{idemredis.WithAcceptedRisk(idemredis.RiskFailover)}, driver.AtMostOnce, false, "asynchronous"},
 		"all":                  {[]idemredis.Option{idemredis.WithWaitReplicas(1, time.Second)}, driver.AtMostOnce, false, ""},

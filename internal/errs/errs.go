@@ -1,5 +1,5 @@
-// Package errs has the errors with which this repository's drivers describe a failed commit. It also has errors.AsType for Go 1.25,
-// the oldest version that idem supports.
+// Package errs has the errors with which this repository's drivers describe a failed commit, and a way to wrap a sentinel without
+// printing it. It also has errors.AsType for Go 1.25, the oldest version that idem supports.
 package errs
 
 import "errors"

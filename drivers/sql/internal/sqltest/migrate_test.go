@@ -114,7 +114,7 @@ func TestSchemaOfALaterVersionIsRefused(t *testing.T) {
 	t.Parallel()
 	s := setup(t)
 	s.db.MustExec("INSERT INTO idem_records_version (version) VALUES (99)")
-	if _, err := verify(s.Store); err == nil || !strings.Contains(err.Error(), "upgrade idem") {
+	if _, err := verify(s.Store); err == nil || !strings.Contains(err.Error(), "upgrade idem") || strings.Contains(err.Error(), "idem driver:") {
 		t.Errorf("Verify returned %v", err)
 	}
 	if err := s.Migrate(t.Context()); err == nil || !strings.Contains(err.Error(), "version 99") {

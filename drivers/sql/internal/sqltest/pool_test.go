@@ -123,7 +123,7 @@ func TestOutcomeIsStoredAlthoughTheFunctionHasCommittedItsTransaction(t *testing
 			tx, _ := idemsql.Tx(ctx)
 			return errors.Join(one.write("x")(ctx), tx.Commit())
 		})
-		if err == nil || !strings.Contains(err.Error(), "the function committed or rolled back its own transaction") {
+		if err == nil || !strings.Contains(err.Error(), "the function has committed its transaction") {
 			t.Errorf("the call returned %v", err)
 		}
 		one.mustClaim(claimOf("x"), driver.DecisionCompleted)

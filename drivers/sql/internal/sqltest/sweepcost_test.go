@@ -243,7 +243,7 @@ func TestSlowSweepsLeaveHalfOfThePoolAndThenPause(t *testing.T) {
 			var callers sync.WaitGroup
 			for range 8 {
 				callers.Go(func() {
-					for end := time.Now().Add(time.Minute); len(log.Lines("pauses")) == 0 && time.Now().Before(end); {
+					for end := time.Now().Add(time.Minute); len(log.Lines("has taken more than a second", "sweeps pause")) == 0 && time.Now().Before(end); {
 						ctx, cancel := context.WithTimeout(t.Context(), min(patience, time.Until(end)))
 						_, _ = sweeping.Claim(ctx, claimOf(newID())) // it fails if the caller leaves
 						cancel()
@@ -261,7 +261,7 @@ func TestSlowSweepsLeaveHalfOfThePoolAndThenPause(t *testing.T) {
 					t.Fatalf("with %d slow sweeps, a claim returned %v, %v", deletions(), res.Decision, err)
 				}
 			}
-			if n, lines := deletions(), log.Lines("pauses"); n > 2 || len(lines) != 1 {
+			if n, lines := deletions(), log.Lines("has taken more than a second", "sweeps pause"); n > 2 || len(lines) != 1 {
 				t.Errorf("%d slow sweeps have begun, and the log has %q; want at most 2, and one warning", n, lines)
 			}
 		})
