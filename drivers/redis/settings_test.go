@@ -14,7 +14,7 @@ func TestVerifyKnowsWhenTheServerSyncs(t *testing.T) {
 	t.Parallel()
 	for want, settings := range map[string][]string{
 		"never syncs":               {"--appendfsync", "no"},
-		"up to a second":            {"--appendfsync", "everysec"},
+		"claims wait up to 1s":      {"--appendfsync", "everysec"},
 		"no-appendfsync-on-rewrite": {"--no-appendfsync-on-rewrite", "yes"},
 	} {
 		var opts []idemredis.Option
@@ -34,7 +34,7 @@ func TestVerifyNoticesEachWriteThatIsForbidden(t *testing.T) {
 	client := spawn(t, durable...).dial()
 	for _, command := range []string{"set", "setrange", "persist"} {
 		do(t, client, "ACL", "SETUSER", "default", "+@all", "-"+command)
-		if text, unfit := setupOn(t, client).verdictOf(driver.AtLeastOnce); unfit || !strings.Contains(text, "refuses a write") {
+		if text, unfit := setupOn(t, client).verdictOf(driver.AtLeastOnce); unfit || !strings.Contains(text, "rejected a write") {
 			t.Errorf("without %s: got %q, unfit %t; want a warning", command, text, unfit)
 		}
 	}
