@@ -165,7 +165,7 @@ func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
 		"no store is configured":   {"payments": {Guarantee: least}},
 		"NO_SUCH_URL is not set":   {"payments": {Guarantee: least, Store: "$NO_SUCH_URL"}},
 		"the entire store URL":     {"payments": {Guarantee: least, Store: url + "/${NAME}"}},
-		"import the package":       {"payments": {Guarantee: least, Store: url}},
+		"; import ":                {"payments": {Guarantee: least, Store: url}},
 		"RiskLostWrites":           {"payments": {Guarantee: "at-most-once", Store: "sqlite::memory:"}},
 	} {
 		_, err := idemconfig.Open(t.Context(), idemconfig.Config{Operations: ops}, idemconfig.WithOperation("payments"))

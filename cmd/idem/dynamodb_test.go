@@ -72,7 +72,7 @@ func TestCommandsCheckTheDynamoDBTableButNeverCreateIt(t *testing.T) {
 		{"console", missing, 1, definition},
 		{"doctor", missing, 1, definition},
 		{"list", missing, 1, definition},
-		{"migrate", withoutIndex, 1, `lacks the global secondary index "due"`},
+		{"migrate", withoutIndex, 1, `is missing global secondary index "due"`},
 		{"migrate", withoutTTL, 0, "TTL is off"},
 		{"migrate", ready, 0, "up to date"},
 		{"doctor", ready, 0, "in sync"},

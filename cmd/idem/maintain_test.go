@@ -43,8 +43,8 @@ func TestDoctorReportsMissingTablesAndMigrateCreatesThem(t *testing.T) {
 	_, err = db.ExecContext(t.Context(), "CREATE TABLE orders (id INTEGER)")
 	testenv.Must(t, err)
 	testenv.Must(t, db.Close())
-	if got := command(t, "doctor", "--store", address); got.status != 1 || !strings.Contains(got.stdout, "there is no table idem_records") {
-		t.Errorf("got %+v, want the status 1 and a text with \"there is no table idem_records\"", got)
+	if got := command(t, "doctor", "--store", address); got.status != 1 || !strings.Contains(got.stdout, "table idem_records not found") {
+		t.Errorf("got %+v, want the status 1 and a text with \"table idem_records not found\"", got)
 	}
 	for range 2 {
 		if got := command(t, "migrate", "--store", address); got.status != 0 || !strings.Contains(got.stdout, "up to date") {

@@ -56,7 +56,7 @@ func TestNoCommandPrintsThePasswordOfMongoDB(t *testing.T) {
 		"serve --upstream http://" + testenv.Nobody,
 	} {
 		got := command(t, append(strings.Fields(line), "--store", store)...)
-		if got.status != 1 || !strings.Contains(got.stderr, "cannot be reached") || strings.Contains(got.stdout+got.stderr, "hunter2") {
+		if got.status != 1 || !strings.Contains(got.stderr, "cannot connect to the store") || strings.Contains(got.stdout+got.stderr, "hunter2") {
 			t.Errorf("%s: got %+v, want the status 1, the reason and no password", line, got)
 		}
 	}

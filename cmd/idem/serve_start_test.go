@@ -85,7 +85,7 @@ func TestAtMostOnceRunsOnARedisWhoseRiskIsAccepted(t *testing.T) {
 
 	args := []string{"--upstream", upstream(t), "--guarantee", "at-most-once", "--store", "redis://" + address}
 	refused := command(t, append([]string{"serve"}, args...)...)
-	for began := time.Now(); strings.Contains(refused.stderr, "cannot be reached") && time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {
+	for began := time.Now(); strings.Contains(refused.stderr, "cannot connect to the store") && time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {
 		refused = command(t, append([]string{"serve"}, args...)...)
 	}
 	if !strings.Contains(refused.stderr, "acceptLostWrites: true") {

@@ -157,7 +157,7 @@ func TestMethodsByOptionFindsMethods(t *testing.T) { //nolint:paralleltest // it
 	testenv.Must(t, err)
 	for says, err := range map[string]error{
 		"extension and registry must not be nil": testenv.ErrorOf(idemgrpc.MethodsByOption(nil, r)),
-		"has no such operation":                  testenv.ErrorOf(idemgrpc.MethodsByOption(ext, strangers)),
+		"no such operation in the registry":      testenv.ErrorOf(idemgrpc.MethodsByOption(ext, strangers)),
 		"must be a string field that extends":    testenv.ErrorOf(idemgrpc.MethodsByOption(dynamicpb.NewExtensionType(descriptorExtension(t)), r)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {

@@ -196,7 +196,7 @@ func TestWrongReplayablesAreRefused(t *testing.T) {
 		error
 		json.Marshaler
 	}]("a"))
-	refused("cannot be stored", idem.Replayable[secretiveError]("a"))
+	refused("codec: cannot store", idem.Replayable[secretiveError]("a"))
 	refused("has no exported fields", idem.Replayable[secretive]("a"))
 	refused("pass a package-level error variable", idem.ReplayableSentinel("a", nil))
 	if _, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, replayables()...); err == nil {

@@ -76,7 +76,7 @@ func TestResolveRefusesAKeyWithoutAnUnknownOutcome(t *testing.T) {
 		"the error must not be nil":   op.Resolve(t.Context(), "pay-42", idem.Failed(nil)),
 		"the outcome is empty":        op.Resolve(t.Context(), "pay-42", idem.Outcome{}),
 		"the record is empty":         op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(idem.Record{})),
-		"cannot be stored":            op.Resolve(t.Context(), "pay-42", idem.Succeeded(make(chan int))),
+		"codec: cannot store":         op.Resolve(t.Context(), "pay-42", idem.Succeeded(make(chan int))),
 		"may have settled it already": testenv.ErrorOf(false, resolveTwice(t, op)),
 	} {
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {

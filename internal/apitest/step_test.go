@@ -280,7 +280,7 @@ func TestWrongStepsAreRefused(t *testing.T) {
 		says["called twice in one run"] = testenv.ErrorOf(idem.Step(ctx, "a", one))
 		says["name is blank"] = testenv.ErrorOf(idem.Step(ctx, " ", one))
 		says[`step "b": the function must not be nil`] = testenv.ErrorOf(idem.Step[int](ctx, "b", nil))
-		says["cannot be stored"] = testenv.ErrorOf(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
+		says["codec: cannot store"] = testenv.ErrorOf(idem.Step(ctx, "c", func(context.Context) (func(), error) { return func() {}, nil }))
 		return err
 	}, idem.On(op))
 	testenv.Must(t, err)

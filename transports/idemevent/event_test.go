@@ -206,7 +206,7 @@ func TestWrongListenerIsRefused(t *testing.T) {
 		"option must not be nil":          testenv.ErrorOf(idemevent.Listener(op, "z", fn, nil)),
 		"duplicate listener name":         d.Listen("mail", fn),
 		"operation must not be nil":       testenv.ErrorOf(idemevent.NewDispatcher[orderPaid](nil)),
-		"was the unit":                    testenv.ErrorOf(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
+		"did you mean":                    testenv.ErrorOf(idemevent.Listener(op, "y", fn, idemevent.With[orderPaid](idem.WithWait(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -277,7 +277,7 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 		": handler must not be nil":               testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
 		"idemqueue: handler must not be nil":      testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
 		"handler must not be nil":                 testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
-		"unsupported type":                        testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
+		"cannot store chan int":                   testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
 		"the name is blank":                       testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn)),
 		"name is blank":                           testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn)),
 		"the operation is nil":                    testenv.ErrorOf(idemqueue.Handler(nil, "charge", keyOf, fn)),

@@ -133,7 +133,7 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	for says, err := range map[string]error{
 		"key function must not be nil": testenv.ErrorOf(idemriver.Middleware(op, nil)),
 		"the operation is nil":         testenv.ErrorOf(idemriver.Middleware(nil, idemriver.Arg("id"))),
-		"was the unit":                 testenv.ErrorOf(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
+		"did you mean":                 testenv.ErrorOf(idemriver.Middleware(op, idemriver.Arg("id"), idem.WithWait(time.Duration(5)))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

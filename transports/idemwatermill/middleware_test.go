@@ -226,7 +226,7 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	for says, err := range map[string]error{
 		"key function must not be nil": testenv.ErrorOf(idemwatermill.Middleware(op, nil)),
 		"the operation is nil":         testenv.ErrorOf(idemwatermill.Middleware(nil, idemwatermill.UUID)),
-		"was the unit":                 testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
+		"did you mean":                 testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
