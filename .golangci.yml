@@ -117,7 +117,7 @@ linters:
       # The gateway, idemconfig, idemtest, conformance, and the older tests rely on NewOperation's defaults. tools/docs keeps it
       # out of the manual and the examples.
       - linters: [staticcheck]
-        text: 'SA1019: idem\.NewOperation is deprecated'
+        text: 'SA1019: .*idem\.NewOperation is deprecated'
       # Programs and examples print.
       - path: ^(cmd|examples|integration/benchmarks|tools)/|example_test\.go$
         linters: [forbidigo]
