@@ -102,23 +102,24 @@ func (e *Error) Error() string {
 		parts = append(parts, quoteTruncated(e.Key))
 	}
 
-	switch {
-	case e.Owner != "":
-		parts = append(parts, describeReason(e.Reason)+" (owner: "+e.Owner+")")
-	case !errors.Is(e.Reason, ErrConfig) || e.Detail == "" && e.Err == nil:
-		parts = append(parts, describeReason(e.Reason))
-	}
-
+	var details []string
 	if e.Detail != "" {
-		parts = append(parts, e.Detail)
+		details = append(details, e.Detail)
 	}
 	if e.Err != nil {
 		if cause := e.Err.Error(); !strings.HasSuffix(e.Detail, cause) { // do not say it twice
-			parts = append(parts, cause)
+			details = append(details, cause)
 		}
 	}
 
-	message := strings.Join(parts, ": ")
+	switch {
+	case e.Owner != "":
+		parts = append(parts, describeReason(e.Reason)+" (owner: "+e.Owner+")")
+	case !errors.Is(e.Reason, ErrConfig) || len(details) == 0:
+		parts = append(parts, describeReason(e.Reason))
+	}
+
+	message := strings.Join(append(parts, details...), ": ")
 	if e.RetryAfter > 0 {
 		message += "; retry in " + roundForHumans(e.RetryAfter).String()
 	}

@@ -131,7 +131,7 @@ func (r *reporter) Notify(ctx context.Context, n engine.Notice) {
 	case kind == NoticeWaiting, kind == NoticeTakeover, kind == NoticeRetry, kind == NoticeResumed:
 	case kind == NoticeOutcomeUnknown && !r.op.allowLogLine(kind, ""):
 	case kind == NoticeOutcomeUnknown && !r.settings.Reconcile:
-		hint := slog.String("hint", "check whether the function took effect, then run idem resolve")
+		hint := slog.String("hint", "check whether the function took effect, then run idem resolve or call Operation.Resolve")
 		r.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err, hint)
 	default:
 		r.op.logCallWarning(ctx, kind.String(), notice.Info, n.Err)

@@ -211,9 +211,11 @@ func (c outcomeCoder) encodeResultOrFailure(key driver.Key, value any, failure e
 		c.reportUnstoredField(key, c.storedResultType, value, stored)
 	}
 	if err != nil {
-		c.Notify(context.Background(), engine.Notice{
-			Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("the result cannot be encoded, so the success is stored without it: %w", err),
-		})
+		lost := "the result cannot be encoded, so the success is stored without it"
+		if failure != nil {
+			lost = "the error cannot be encoded, so the failure is stored without it"
+		}
+		c.Notify(context.Background(), engine.Notice{Kind: engine.NoticeNotRecorded, Err: fmt.Errorf("%s: %w", lost, err)})
 	}
 	return stored
 }
@@ -225,7 +227,7 @@ func (c outcomeCoder) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, 
 	case o.action != driver.ResolveCompleted:
 		return o, errors.New("the outcome is empty; use Succeeded, Failed, or NotRun")
 	case o.err != nil && classifyNestedCallError(o.err) != KindUnknown:
-		return o, fmt.Errorf("Failed: record how the function really ended, which idem's own error does not show: %w", o.err)
+		return o, fmt.Errorf("Failed: cannot record idem's own error (%w); find out how the function ended, and record that", o.err)
 	case o.err == nil && o.value == nil:
 		return o, errors.New("Failed: the error must not be nil; pass the function's error, or use Succeeded")
 	}

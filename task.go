@@ -106,7 +106,7 @@ func (c *call) AdoptInput(key driver.Key, stored []byte, sameRequest bool) error
 	})
 	if err != nil {
 		e := c.newError(ErrInProgress, err)
-		e.Detail = "this process cannot read the unfinished call's input, so one that can must finish it"
+		e.Detail = "this process cannot read the unfinished call's input, so another process must finish the call"
 		return e
 	}
 

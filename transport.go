@@ -199,5 +199,5 @@ func keyForOutgoingRequest(ctx context.Context) (string, error) {
 	return "", c.refuseIfStrict(ctx, randomKeyHazardText)
 }
 
-const randomKeyHazardText = "an idem client's request has no purpose, so each run sends a random key and the other service repeats the " +
-	"effect; wrap the request's context with idem.ContextWithPurpose"
+const randomKeyHazardText = "an idem client sends a new random key in each run, so the other service repeats the effect; " +
+	"wrap the request's context with idem.ContextWithPurpose"

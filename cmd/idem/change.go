@@ -28,7 +28,7 @@ func addChangeFlags(cmd *cobra.Command) *changeFlags {
 	flags.StringVar(&f.reason.Why, "why", "", "the reason, for the audit log (required)")
 	flags.StringVar(&f.reason.Who, "who", userName(), "your name, for the audit log")
 	flags.StringVar(&f.auditLog, "audit-log", "",
-		"also append the audit entry (user, reason, key, previous status) to this file, even if the change fails")
+		"also append the audit entry (user, reason, key, previous status) to this file, even if the store fails to apply the change")
 	flags.StringVar(&f.status, "if-status", "",
 		"change the record only if it has this status; use it with --fence, because the fence doesn't change when a run ends")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "skip the confirmation prompt")

@@ -49,8 +49,8 @@ func TestProbeDoesNotCallAnAPISafeIfAllResponsesAreEqual(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
 	defer server.Close()
-	if got := command(t, "probe", server.URL, "--yes"); got.status != 0 || !strings.Contains(got.stdout, "200, same for every key") {
-		t.Errorf("got %+v, want the status 0 and a text with \"200, same for every key\"", got)
+	if got := command(t, "probe", server.URL, "--yes"); got.status != 0 || !strings.Contains(got.stdout, "200, as all responses") {
+		t.Errorf("got %+v, want the status 0 and a text with \"200, as all responses\"", got)
 	}
 	if got := command(t, "probe", server.URL); got.status != 4 || !strings.Contains(got.stderr, "add --yes") {
 		t.Errorf("got %+v, want the status 4 and a text with \"add --yes\"", got)

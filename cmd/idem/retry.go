@@ -60,7 +60,8 @@ Because an event often shares a key with its request, retry ignores records that
 		case r.Status == admin.Running:
 			return admin.ErrRunning
 		case r.Status == admin.Unfinished && r.State == driver.StateReleased:
-			return fmt.Errorf(`%w; to resume this unfinished call immediately, use "idem resolve --not-run"`, admin.ErrNotUnsent)
+			return fmt.Errorf(`%w; to resume this unfinished call immediately, use "idem resolve --not-run", `+
+				"which can repeat the effect of an interrupted step", admin.ErrNotUnsent)
 		case !r.Unsent():
 			return fmt.Errorf("the record's status is %s; %w (see idem.WithDeadLetterInput)", r.Status, admin.ErrNotUnsent)
 		}

@@ -136,7 +136,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: lease lost; a function was canceled and may have run twice"
+          summary: "{{ $labels.idem_operation }}: lease lost; a function was canceled but may have taken effect, and another call may have run it too"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemleaselost
 
       - alert: IdemNotResumed
@@ -150,7 +150,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.idem_operation }}: not resumed; an unfinished call cannot continue"
+          summary: "{{ $labels.idem_operation }}: not resumed; Resume cannot finish a call"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemnotresumed
 
       - alert: IdemDeadLetter

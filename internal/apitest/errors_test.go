@@ -33,6 +33,7 @@ func TestErrorTextIsOneLine(t *testing.T) {
 		`idem: invalid use or configuration`: {Reason: idem.ErrConfig},
 		`idem: the function already ran, but its outcome expired`:     {Reason: idem.ErrKeyExpired},
 		`idem: the function succeeded, but its result was not stored`: {Reason: idem.ErrResultOmitted},
+		`idem: payments: invalid use or configuration`:                {Reason: idem.ErrConfig, Operation: "payments", Err: errors.New("")},
 		`idem: "a\nb\x00": invalid key`:                               {Reason: idem.ErrInvalidKey, Key: "a\nb\x00"},
 		`idem: "` + strings.Repeat("k", 64) + `"…: the lease was lost; retry in 1ms`: {
 			Reason: idem.ErrLeaseLost, Key: strings.Repeat("k", 10_000), RetryAfter: time.Microsecond,

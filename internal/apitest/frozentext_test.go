@@ -107,6 +107,10 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 		{"read by scripts", "internal/admin", []string{
 			"unknown", "stuck", "unfinished", "damaged", "running", "waiting", "succeeded", "failed", "completed", "expired", "released",
 		}},
+		{"read by scripts", "cmd/idem/internal/probe", []string{
+			"no answer", ", the first response", ", another response", ", as all responses", ", it has run", "one response, as always",
+			"give --other-data", "give --other-url", "does not say",
+		}},
 	} {
 		t.Run(frozen.why+" in "+filepath.Base(frozen.dir), func(t *testing.T) {
 			t.Parallel()

@@ -45,8 +45,8 @@ func (r *Run) reconcile() (runResult, error) {
 
 	switch {
 	case found.Err != nil:
-		return runResult{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: "the reconciler could not determine what " +
-			"happened", Err: found.Err}
+		detail := "the reconciler could not determine what happened"
+		return runResult{ending: NotResolved}, &Problem{Reason: OutcomeUnknown, Detail: detail, Err: found.Err}
 	case !found.NotRun:
 		return runResult{ending: Resolved, outcome: found.Outcome, failure: found.Failure, retention: retention}, nil
 	case r.Err() != nil || r.leaseIsOver(): // another call may also have reconciled the key, and run the function

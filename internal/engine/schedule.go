@@ -44,8 +44,8 @@ func (e *Engine) Schedule(ctx context.Context, c *Call) (context.Context, driver
 			continue
 		}
 		if try == maxScheduleTries || !wait.Sleep(ctx, retryBackoff.Jittered(try)) {
-			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: "another call is enqueuing a job with " +
-				"this key", Err: ctx.Err()}
+			const detail = "another call is enqueuing a job with this key"
+			problem = &Problem{Reason: InProgress, Record: record, RetryAfter: time.Second, Detail: detail, Err: ctx.Err()}
 			return ctx, record, c.Task.Error(problem)
 		}
 	}

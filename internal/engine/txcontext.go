@@ -36,7 +36,8 @@ type joinableTransaction interface{ JoinedBy(d driver.Driver) bool }
 type mongoSession interface{ TransactionRunning() bool }
 
 var errOuterMongoTransaction = errors.New("the function uses its caller's MongoDB transaction, " +
-	"so a rollback would undo the effect but keep the outcome; call idem outside the transaction, or use the store's FindTransaction")
+	"so a rollback would undo the effect but keep the outcome; " +
+	"call idem outside the transaction, or pass its context through a MongoDB store's FindTransaction")
 
 // reportOuterMongoTransaction reports the first function that finds its caller's MongoDB transaction in its context.
 func (r *Run) reportOuterMongoTransaction(s mongoSession) {
@@ -54,7 +55,7 @@ func MarkTransactionUsed(ctx context.Context) {
 }
 
 var errTransactionUnused = errors.New("the ExactlyOnce function succeeded without using its transaction, so its writes can happen twice; " +
-	"write through idemsql.Tx(ctx), idempgx.Tx(ctx), or on MongoDB, the function's context")
+	"use idemsql.Tx(ctx) or idempgx.Tx(ctx) instead of the pool (on MongoDB, pass the function's context)")
 
 // reportUnusedTransaction reports the first function that has succeeded without asking for the transaction in ctx.
 func (e *Engine) reportUnusedTransaction(ctx context.Context, task Task) {

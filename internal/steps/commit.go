@@ -62,7 +62,7 @@ func (t *Tracker) CommitMayHaveExpired(p Path, claim *engine.Run) bool {
 // RefuseExpiredCommit tells the run that the step cannot run, and returns why.
 func (p Path) RefuseExpiredCommit() error {
 	p.Run.RefuseStep()
-	detail := fmt.Sprintf("step %q may already have committed, but its record may have expired; "+
-		"finish the request manually and call Operation.Resolve (Operation.Forget would repeat every step and its effects)", p.displayName())
+	detail := fmt.Sprintf("cannot tell whether step %q committed, because its record may have expired; check your tables, "+
+		"finish the request manually, and call Operation.Resolve (after Operation.Forget, a retry would repeat every step)", p.displayName())
 	return p.Run.Task.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, Detail: detail})
 }

@@ -43,7 +43,7 @@ const ownerSuffix = " (idem.Step)"
 var noResultMarker = []byte("step without result")
 
 const resultLostMsgFormat = "step %q finished, but its result could not be stored; " +
-	"finish the request manually and call Operation.Resolve (Operation.Forget would repeat every step and its effects)"
+	"finish the request manually and call Operation.Resolve (after Operation.Forget, a retry would repeat every step)"
 
 // execute runs body as a call with the record of the step. With [engine.PolicyCache], it stores a failure of body too.
 func (r Runner) execute(ctx context.Context, step Path, body Body, policy engine.Policy, kind Kind) (Answer, error) {

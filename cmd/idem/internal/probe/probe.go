@@ -34,7 +34,7 @@ const (
 	Skipped Verdict = "skipped"
 )
 
-// Finding is the result of a test.
+// Finding is the result of a test. Scripts read its strings from the JSON output, so don't reword them.
 type Finding struct {
 	Test    string
 	Answer  string // what the API responded
@@ -50,7 +50,7 @@ func Run(ctx context.Context, t Target) ([]Finding, error) {
 	key := rand.Text()
 	first := t.send(ctx, t.URL, key, t.Body)
 	if first.err != nil {
-		return nil, fmt.Errorf("the first request failed: %w", first.err)
+		return nil, fmt.Errorf("no response to the first request: %w", first.err)
 	}
 	if !first.succeeded() {
 		return nil, fmt.Errorf("the first request returned status %d with body %.200q; choose a request that succeeds", first.status, first.body)
@@ -76,9 +76,9 @@ func checkRepeat(first, again response, variesByKey bool) Finding {
 	case again.statusAndBody() == first.statusAndBody() && variesByKey:
 		f.Answer, f.Verdict = f.Answer+", the first response", Yes
 	case again.statusAndBody() == first.statusAndBody():
-		f.Answer, f.Verdict = f.Answer+", same for every key", Open
+		f.Answer, f.Verdict = f.Answer+", as all responses", Open
 	case again.succeeded():
-		f.Answer, f.Verdict, f.Unsafe = f.Answer+", a different response", No, true
+		f.Answer, f.Verdict, f.Unsafe = f.Answer+", another response", No, true
 	default:
 		f.Verdict = No
 	}
@@ -109,7 +109,7 @@ func (t *Target) checkParallel(ctx context.Context, variesByKey bool) Finding {
 	case len(results) == 0:
 		f.Verdict = No
 	case !variesByKey && f.Verdict == Yes:
-		f.Answer, f.Verdict = "one response, same for every key", Open
+		f.Answer, f.Verdict = "one response, as always", Open
 	default:
 		f.Answer = "one response" + others
 	}
@@ -120,7 +120,7 @@ func (t *Target) checkParallel(ctx context.Context, variesByKey bool) Finding {
 func (t *Target) checkChangedBody(ctx context.Context, key string, first response) Finding {
 	f := Finding{Test: "another body, the same key", Draft: "422"}
 	if t.OtherBody == "" {
-		f.Answer, f.Verdict = "needs --other-data", Skipped
+		f.Answer, f.Verdict = "give --other-data", Skipped
 		return f
 	}
 	return f.withVerdict(t.send(ctx, t.URL, key, t.OtherBody), first, http.StatusUnprocessableEntity)
@@ -140,16 +140,16 @@ func (f Finding) withVerdict(a, first response, want int) Finding {
 	case a.err == nil && a.statusAndBody() == first.statusAndBody():
 		f.Answer += ", the first response"
 	case a.succeeded():
-		f.Answer += ", ran"
+		f.Answer += ", it has run"
 	}
 	return f
 }
 
 // checkOtherRoute sends the first request to another route.
 func (t *Target) checkOtherRoute(ctx context.Context, key string, first response) Finding {
-	f := Finding{Test: "another URL, the same key", Draft: "unspecified"}
+	f := Finding{Test: "another URL, the same key", Draft: "does not say"}
 	if t.OtherURL == "" {
-		f.Answer, f.Verdict = "needs --other-url", Skipped
+		f.Answer, f.Verdict = "give --other-url", Skipped
 		return f
 	}
 	f = f.withVerdict(t.send(ctx, t.OtherURL, key, t.Body), first, 0)

@@ -45,7 +45,7 @@ func (r response) statusAndBody() string { return strconv.Itoa(r.status) + " " +
 
 func (r response) summary() string {
 	if r.err != nil {
-		return "no response"
+		return "no answer"
 	}
 	return strconv.Itoa(r.status)
 }
