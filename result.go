@@ -227,7 +227,7 @@ func (c outcomeCoder) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, 
 	case o.action != driver.ResolveCompleted:
 		return o, errors.New("the outcome is empty; use Succeeded, Failed, or NotRun")
 	case o.err != nil && classifyNestedCallError(o.err) != KindUnknown:
-		return o, fmt.Errorf("Failed: cannot record idem's own error (%w); find out how the function ended, and record that", o.err)
+		return o, fmt.Errorf("Failed: find out how the function ended, and record that instead of idem's own error: %w", o.err)
 	case o.err == nil && o.value == nil:
 		return o, errors.New("Failed: the error must not be nil; pass the function's error, or use Succeeded")
 	}

@@ -85,3 +85,20 @@ func TestErrorWrapsItsReasonAndItsCause(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+type unsealable struct{ codec.Transform }
+
+func (unsealable) Name() string                        { return "unsealable" }
+func (unsealable) Seal(_, _, _ []byte) ([]byte, error) { return nil, io.ErrClosedPipe }
+
+func TestFailureThatCannotBeEncodedIsNotReportedAsASuccess(t *testing.T) {
+	t.Parallel()
+	var notice error
+	observer := idem.Observer{Notice: func(_ context.Context, n idem.Notice) { notice = n.Err }}
+	op := newOperation(t, idem.AtLeastOnce, idem.WithTransforms(unsealable{}), idem.WithObserver(observer))
+
+	_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return idem.Permanent(io.EOF) }, idem.On(op))
+	if !errors.Is(notice, io.ErrClosedPipe) || !strings.Contains(notice.Error(), "the failure is stored without it") {
+		t.Errorf("got the notice %q, want one about a stored failure", notice)
+	}
+}
