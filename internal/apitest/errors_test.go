@@ -33,6 +33,7 @@ func TestErrorTextIsOneLine(t *testing.T) {
 		`idem: invalid use or configuration`: {Reason: idem.ErrConfig},
 		`idem: the function already ran, but its outcome expired`:     {Reason: idem.ErrKeyExpired},
 		`idem: the function succeeded, but its result was not stored`: {Reason: idem.ErrResultOmitted},
+		`idem: payments: invalid use or configuration`:                {Reason: idem.ErrConfig, Operation: "payments", Err: errors.New("")},
 		`idem: "a\nb\x00": invalid key`:                               {Reason: idem.ErrInvalidKey, Key: "a\nb\x00"},
 		`idem: "` + strings.Repeat("k", 64) + `"…: the lease was lost; retry in 1ms`: {
 			Reason: idem.ErrLeaseLost, Key: strings.Repeat("k", 10_000), RetryAfter: time.Microsecond,
@@ -82,5 +83,22 @@ func TestErrorWrapsItsReasonAndItsCause(t *testing.T) {
 	var err error = &idem.Error{Reason: idem.ErrStore, Err: io.EOF}
 	if !errors.Is(err, idem.ErrStore) || !errors.Is(err, io.EOF) || errors.Is(err, idem.ErrInProgress) {
 		t.Fatal(err)
+	}
+}
+
+type unsealable struct{ codec.Transform }
+
+func (unsealable) Name() string                        { return "unsealable" }
+func (unsealable) Seal(_, _, _ []byte) ([]byte, error) { return nil, io.ErrClosedPipe }
+
+func TestFailureThatCannotBeEncodedIsNotReportedAsASuccess(t *testing.T) {
+	t.Parallel()
+	var notice error
+	observer := idem.Observer{Notice: func(_ context.Context, n idem.Notice) { notice = n.Err }}
+	op := newOperation(t, idem.AtLeastOnce, idem.WithTransforms(unsealable{}), idem.WithObserver(observer))
+
+	_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return idem.Permanent(io.EOF) }, idem.On(op))
+	if !errors.Is(notice, io.ErrClosedPipe) || !strings.Contains(notice.Error(), "the failure is stored without it") {
+		t.Errorf("got the notice %q, want one about a stored failure", notice)
 	}
 }
