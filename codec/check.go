@@ -149,7 +149,7 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 		w.dynamic = true
 		return nil
 	case out < 0 || in < 0 || out != in:
-		return refuse(t, fmt.Sprintf("it has %s and %s, so give it a matching pair of methods", w.method(out, true), w.method(in, false)))
+		return refuse(t, fmt.Sprintf("give it a matching pair of methods (encoding: %s, decoding: %s)", w.method(out, true), w.method(in, false)))
 	case !w.copies && !address && !t.Implements(w.forms[out].writer):
 		return refuse(t, "give "+w.method(out, true)+" a value receiver, because the codec cannot call a pointer method inside a map")
 	case !shape.Promoted(t, w.method(out, true)):
@@ -168,10 +168,8 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 // true, otherwise the decoding method.
 func (w *walk) method(i int, writer bool) string {
 	switch {
-	case i < 0 && writer:
-		return "no encoding method"
 	case i < 0:
-		return "no decoding method"
+		return "none"
 	case writer:
 		return w.forms[i].writerName
 	}

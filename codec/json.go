@@ -25,7 +25,7 @@ type jsonCodec struct{}
 
 func (jsonCodec) Name() string { return "json" }
 
-var errNoText = errors.New(`codec: JSON text must be valid UTF-8 without the \ufffd escape; use codec.MessagePack`)
+var errNoText = errors.New(`codec: JSON cannot store text that contains invalid UTF-8 or the \ufffd escape; use codec.MessagePack`)
 
 func (jsonCodec) Append(dst []byte, v any) ([]byte, error) {
 	data, err := json.Marshal(v)

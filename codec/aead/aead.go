@@ -108,7 +108,8 @@ func (r keyRing) Open(dst, stored, aad []byte) ([]byte, error) {
 	}
 	outcome, err := gcm.Open(dst, zeroNonce(gcm), stored[head:], additionalData(stored[:head], aad))
 	if err != nil {
-		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it was modified or belongs to another record")
+		return nil, errs.Wrapf(ErrOpen, "aead: cannot decrypt outcome: it was modified, belongs to another record, "+
+			"or was encrypted with a different secret for key %q", id)
 	}
 	return outcome, nil
 }

@@ -54,9 +54,11 @@ func New(opts ...Option) (codec.Transform, error) {
 		}
 		o(t)
 	}
-	if t.threshold < 0 || t.maxSize < 1 {
-		return nil, fmt.Errorf("zstd: invalid threshold %d or maximum size %d; "+
-			"the threshold must be at least 0 and the maximum at least 1", t.threshold, t.maxSize)
+	if t.threshold < 0 {
+		return nil, fmt.Errorf("zstd: invalid threshold %d; must not be negative", t.threshold)
+	}
+	if t.maxSize < 1 {
+		return nil, fmt.Errorf("zstd: invalid maximum size %d; must be at least 1", t.maxSize)
 	}
 	var err error
 	if t.enc, err = zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1)); err != nil {

@@ -21,7 +21,7 @@ const (
 // errMaybeReplaced means that the last attempt of a write failed its condition, but an earlier attempt may have been applied
 // and then overwritten.
 var errMaybeReplaced = errs.Wrapf(driver.ErrUnknown, "idemdynamodb: write may have been applied: "+
-	"its response was lost, and another call then changed the record")
+	"its response was lost, and another call changed the record")
 
 // requestError wraps the error of a request to the store's table that changed nothing.
 func (s *Store) requestError(ctx context.Context, err error) error {
@@ -54,7 +54,7 @@ func ambiguousWriteError(ctx context.Context, err error) error {
 // partialWriteError reports a failure after an earlier write of the same call was applied. It keeps only the message of err,
 // because [driver.ErrBusy] or [driver.ErrConflict] would promise that nothing changed.
 func partialWriteError(ctx context.Context, situation string, err error) error {
-	return ambiguousWriteError(ctx, errors.New(situation+": "+err.Error()))
+	return errs.Wrapf(driver.ErrUnknown, "idemdynamodb: %w", withContextError(ctx, errors.New(situation+": "+err.Error())))
 }
 
 func withContextError(ctx context.Context, err error) error {

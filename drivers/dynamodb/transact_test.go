@@ -249,4 +249,5 @@ func TestHoldEndsAtTheDeadlineOfItsCall(t *testing.T) {
 		return nil
 	})
 	wantOnly(t, err, driver.ErrConflict)
+	wantError(t, err, driver.ErrConflict, "an idem record changed")
 }

@@ -30,7 +30,7 @@ var (
 	commandArrivalTimeExpr = doc("$toDate", "$$NOW")
 )
 
-var errStandalone = errs.Wrapf(driver.ErrUnfit, "transactions require a replica set, but the server is standalone; "+
+var errStandalone = errs.Wrapf(driver.ErrUnfit, "transactions require a replica set, but the server is not a member of one; "+
 	"start it with --replSet NAME and run rs.initiate() (one member is enough)")
 
 // describeServer queries the server's role, and whether it supports $currentDate.

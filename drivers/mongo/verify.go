@@ -76,7 +76,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 
 	res.Warnings = all.warnings
 	if len(all.faults) > 0 {
-		return res, errs.Wrapf(driver.ErrUnfit, "idemmongo: verify %q: %s", s.namespace(), strings.Join(all.faults, "; "))
+		return res, errs.Wrapf(driver.ErrUnfit, "idemmongo: verify %q: %s", s.namespace(), strings.Join(all.faults, "\n"))
 	}
 	return res, nil
 }

@@ -230,8 +230,8 @@ func (v *verification) checkPersistence(ctx context.Context, m node) error {
 
 	// The error is ignored, because a failure of CONFIG GET has been reported above.
 	if pauses, _ := configGet(ctx, m.client, "no-appendfsync-on-rewrite"); pauses == "yes" {
-		v.warnf("with no-appendfsync-on-rewrite yes, a power failure during a rewrite or snapshot can lose records and make functions run twice, " +
-			"and WithWaitAOF claims time out during one; set it to no")
+		v.warnf("with no-appendfsync-on-rewrite yes, nothing is synced during a rewrite or snapshot, " +
+			"so a power failure can make functions run twice and WithWaitAOF claims time out; set it to no")
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 func loadConfig(ctx context.Context, region string) (aws.Config, error) {
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(region))
 	if err != nil {
-		return aws.Config{}, fmt.Errorf("load AWS configuration: %w", err)
+		return aws.Config{}, fmt.Errorf("cannot load AWS configuration: %w", err)
 	}
 	if cfg.Region == "" {
 		return aws.Config{}, errors.New("missing AWS region; set AWS_REGION, or use " + urlFormat)

@@ -95,7 +95,7 @@ func newStore(ctx context.Context, db *mongo.Database, name string, settings *op
 func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 	found, err := db.ListCollectionNames(ctx, bson.M{"name": name}, options.ListCollections().SetAuthorizedCollections(true))
 	if err != nil {
-		return fmt.Errorf("list the store's collections: %w", err)
+		return fmt.Errorf("cannot list the store's collections: %w", err)
 	}
 
 	if len(found) == 0 {

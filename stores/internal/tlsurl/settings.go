@@ -138,7 +138,7 @@ func Read(what, file string) ([]byte, error) {
 	}
 	content, err := os.ReadFile(file) //nolint:gosec // the URL comes from the operator
 	if err != nil {
-		return nil, fmt.Errorf("read the store's %s: %w", what, err)
+		return nil, fmt.Errorf("cannot read the store's %s: %w", what, err)
 	}
 	return content, nil
 }

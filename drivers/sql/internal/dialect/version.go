@@ -23,4 +23,4 @@ func (d *Dialect) CheckVersion(version string) error {
 }
 
 // UseASupportedServer is the advice for a server that only imitates a supported database.
-const UseASupportedServer = "use PostgreSQL, MySQL, or MariaDB"
+const UseASupportedServer = "keep idem's records in PostgreSQL, MySQL, or MariaDB"
