@@ -37,8 +37,8 @@ func TestGuaranteeDecidesWhatARetryDoes(t *testing.T) {
   payment_status: charges: 2
 at-most-once
   pay: no response, because the server crashed
-  pay: This request may have taken effect: it was interrupted, and its outcome is unknown. Call payment_status before you try again. ` +
-		`Only if it has had no effect, send it as a new request, with a new key.
+  pay: This request may have taken effect. It was interrupted, and its outcome is unknown. Call payment_status before you try again. ` +
+		`Only if you confirm that it had no effect, send it as a new request with a new key.
   payment_status: charges: 1
 exactly-once
   pay: no response, because the server crashed

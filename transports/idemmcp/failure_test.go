@@ -125,6 +125,8 @@ func TestErrorOfANestedCallIsExplained(t *testing.T) {
 		idem.ErrInProgress: "call again in 3 seconds with the same idempotency_key",
 		idem.ErrStore:      "Call again in a few seconds with the same idempotency_key",
 		idem.ErrMismatch:   "The request failed because of an internal server error.",
+
+		idem.ErrResultOmitted: "It may have taken effect, and calling again will not help.", // the nested call succeeded
 	} {
 		server := newServer()
 		testenv.Must(t, idemmcp.AddTool(server, &mcp.Tool{Name: "pay"}, operation(t, idem.AtLeastOnce),

@@ -60,7 +60,7 @@ func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *ide
 	switch {
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
 		return errorAnswer("outcome_unknown", "This request may have taken effect. It was interrupted, and its outcome is unknown. "+
-			p.statusAdvice("before you try again")+" Send it as a new request with a new key only if it had no effect.")
+			p.statusAdvice("before you try again")+" Only if you confirm that it had no effect, send it as a new request with a new key.")
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown), errors.Is(e.Reason, idem.ErrInProgress):
 		return errorAnswer("in_progress", fmt.Sprintf("This request is still in progress. To get its result, call again in %d seconds "+
 			"with the same %s and the same arguments.", ceilSeconds(e.RetryAfter), p.keyArgument))
@@ -88,7 +88,7 @@ func (p *protectedTool) hideInternalError(ctx context.Context, key string, a ans
 // serverFaultAnswer returns the answer for a call that failed because of a mistake in the server.
 func (p *protectedTool) serverFaultAnswer(ctx context.Context, key string, err error) answer {
 	p.logger.ErrorContext(ctx, "idemmcp: call failed with an internal error", "tool", p.name, "key", key, "error", err)
-	return errorAnswer("misconfigured", "The request failed because of an internal server error. Calling again will not help.")
+	return errorAnswer("misconfigured", "The request failed because of an internal server error. It may have taken effect, and calling again will not help.")
 }
 
 // replayAnswer returns the stored answer, with the mark of a replay.
