@@ -110,7 +110,7 @@ func (s *suite) wantExecuteError(op *idem.Operation, reason error, opts ...idem.
 }
 
 func (s *suite) failIfRun(context.Context) (string, error) {
-	s.Errorf("the function ran, want no run")
+	s.Errorf("the function ran unexpectedly")
 	return "ran again", nil
 }
 

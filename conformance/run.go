@@ -62,7 +62,7 @@ func (h Harness) applicableCases(t *testing.T, found *runResults) (cases []testC
 		t.Skip(r.text())
 	}
 	if len(leftOut) > 0 {
-		t.Logf("conformance: cases that don't apply to this driver, counted by missing feature: %v", leftOut)
+		t.Logf("conformance: cases left out, counted by what they need: %v", leftOut)
 	}
 	return cases
 }

@@ -68,7 +68,7 @@ func (s *suite) effectFunc(p driver.ClaimParams, id string) driver.TransactFunc 
 
 // failIfCalled is a TransactFunc that fails the case if it is called.
 func (s *suite) failIfCalled(context.Context, driver.ClaimResult) (driver.CompleteParams, error) {
-	s.Errorf("Transact called fn, want no call")
+	s.Errorf("Transact called fn unexpectedly")
 	return driver.CompleteParams{}, errors.New("fn was called")
 }
 

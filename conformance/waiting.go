@@ -97,7 +97,7 @@ func clockIsReadAfterLockWait(s *suite) {
 	twice := max(s.caps.ClockPrecision, 100*time.Microsecond) // a driver may read the clock twice in one step
 	for i := 1; i < len(granted); i++ {
 		if before, now := granted[i-1], granted[i]; before.ClaimedAt.Sub(now.ClaimedAt) > twice {
-			s.Errorf("fence %d has ClaimedAt %v, which is earlier than the lower fence %d with %v", now.Fence, now.ClaimedAt, before.Fence, before.ClaimedAt)
+			s.Errorf("fence %d has ClaimedAt %v, but the lower fence %d has a later one, %v", now.Fence, now.ClaimedAt, before.Fence, before.ClaimedAt)
 		}
 	}
 }

@@ -57,7 +57,7 @@ var rules = []rule{
 		revisionsAreUniqueOrCounters,
 	},
 	{"scan-skips-nothing", "Scan returns the keys that follow the given one without skipping any, and returns none only at the end.", scanSkipsNothing},
-	{"scan-stays-in-its-folder", "Scan returns only keys in its folder, including their prefix.", scanStaysInFolder},
+	{"scan-stays-in-its-folder", "Scan returns only keys in its folder, and each includes the folder's prefix.", scanStaysInFolder},
 	{"empty-folder-is-no-error", "Scan of an empty folder returns no keys and no error.", emptyFolderIsNoError},
 	{"scan-is-fresh", "Scan sees every key that was created before it, but no deleted keys.", whileReplicasJoin(scanSeesLatestWrites)},
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"strings"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/bridge"
@@ -16,11 +15,16 @@ import (
 
 // This file decides what is stored if a router's adapter reports that the recorder does not have the whole response.
 
+const (
+	handlerAbandonedText = "timeout middleware responded while the handler was still running, so the handler's outcome is lost"
+	handlerAbandonedHint = "add the timeout middleware before idem's, or set a timeout inside the handler"
+	responseLostText     = "outer timeout middleware overwrote the handler's response, so a retry may receive response_omitted"
+	responseLostHint     = "set a timeout inside the handler instead"
+)
+
 var (
-	errHandlerAbandoned = errors.New("timeout middleware responded while the handler was still running, so the handler's outcome is lost; " +
-		"add the timeout middleware before idem's, or set a timeout inside the handler")
-	errResponseLost = errors.New("outer timeout middleware overwrote the handler's response, so a retry may receive response_omitted; " +
-		"set a timeout inside the handler instead")
+	errHandlerAbandoned = errors.New(handlerAbandonedText + "; " + handlerAbandonedHint)
+	errResponseLost     = errors.New(responseLostText + "; " + responseLostHint)
 )
 
 // finishAfterTimeout ends a run in which a timeout middleware has already responded to the client.
@@ -28,13 +32,13 @@ func (x *handlerRun) finishAfterTimeout(r *http.Request) (Response, error) {
 	end := x.adapterLink.End
 	if end.Fate == chain.Abandoned {
 		x.rec.endRecording()
-		x.warnOnce(r, errHandlerAbandoned.Error())
+		x.warnOnce(r, handlerAbandonedText, handlerAbandonedHint)
 		bridge.Of(x.op).Abandon(x)
 		return Response{}, handler.NotStored(x, x.op, errHandlerAbandoned)
 	}
 
 	x.rec.endWithoutSending()
-	x.warnOnce(r, errResponseLost.Error())
+	x.warnOnce(r, responseLostText, responseLostHint)
 	if end.Err() != nil || x.Err() != nil || x.op.Guarantee() == idem.ExactlyOnce {
 		return Response{}, handler.NotStored(x, x.op, cmp.Or(end.Err(), errResponseLost))
 	}
@@ -74,7 +78,7 @@ func (x *handlerRun) finishAfterRouterError(r *http.Request) (Response, error) {
 
 	mayBeFinal := stores || x.adapterLink.Render == nil && status == 0
 	if !lossless && mayBeFinal && x.op.Guarantee() != idem.ExactlyOnce { // an ExactlyOnce operation cannot register errors
-		x.warnOnce(r, "cannot replay the handler's "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+" error unchanged; "+
+		x.warnOnce(r, "cannot replay the handler's "+cmp.Or(outcome.ErrorType(err), "*errors.errorString")+" error unchanged",
 			"if the error is a final result, register it with idem.Replayable or idem.ReplayableSentinel")
 	}
 	switch {
@@ -187,11 +191,9 @@ func (x *handlerRun) encodeRouterState() []byte {
 	return state.encode()
 }
 
-// warnOnce logs a mistake in the set-up, unless it has been logged before. The text must contain no data. Its advice, which
-// follows a semicolon, becomes the hint attribute.
-func (c *config) warnOnce(r *http.Request, text string) {
+// warnOnce logs a mistake in the set-up, unless it has been logged before. The text must contain no data.
+func (c *config) warnOnce(r *http.Request, text, hint string) {
 	if _, logged := c.loggedWarnings.LoadOrStore(text, true); !logged {
-		mistake, hint, _ := strings.Cut(text, "; ")
-		c.logger.WarnContext(r.Context(), "idemhttp: "+mistake, "method", r.Method, "path", r.URL.Path, "hint", hint)
+		c.logger.WarnContext(r.Context(), "idemhttp: "+text, "method", r.Method, "path", r.URL.Path, "hint", hint)
 	}
 }

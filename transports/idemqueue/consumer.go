@@ -34,7 +34,7 @@ func newConsumer[M, Out any](
 	_, optionalKey, opts := takeOption[optionalKeyOption](opts)
 	failures, limited, opts := takeOption[maxFailuresOption](opts)
 	if limited && failures.n < 1 {
-		return nil, configError(fmt.Sprintf("invalid WithMaxFailures(%d); must be at least 1, or remove the option for no limit", failures.n))
+		return nil, configError(fmt.Sprintf("invalid WithMaxFailures(%d); pass at least 1, or remove the option for no limit", failures.n))
 	}
 	op, opts, err := handler.ForRedelivery(op, opts)
 	if err != nil {

@@ -25,7 +25,7 @@ type handlerRun struct {
 	ackedDespiteError bool // the handler has failed, and has acknowledged the message nevertheless
 }
 
-// handle calls the handler with the context of the run. It returns an error if handler called Nack.
+// handle calls the handler with the context of the run. It returns an error if the handler called Nack.
 func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	m := r.consumed
 	if r.transactional { // an Ack before a commit that fails would lose the message

@@ -70,7 +70,7 @@ func (c *retryableRequest) copyBody() error {
 // to the caller.
 var errRetryableResponse = errors.New("retryable response")
 
-// sendOnce sends the request once. If retryable response, it returns the response
+// sendOnce sends the request once. If a retry may get another response, it returns the response
 // together with an error.
 func (c *retryableRequest) sendOnce() (*http.Response, error) {
 	c.closeLastResponse()
