@@ -88,7 +88,8 @@ func (p *protectedTool) hideInternalError(ctx context.Context, key string, a ans
 // serverFaultAnswer returns the answer for a call that failed because of a mistake in the server.
 func (p *protectedTool) serverFaultAnswer(ctx context.Context, key string, err error) answer {
 	p.logger.ErrorContext(ctx, "idemmcp: call failed with an internal error", "tool", p.name, "key", key, "error", err)
-	return errorAnswer("misconfigured", "The request failed because of an internal server error. It may have taken effect, and calling again will not help.")
+	return errorAnswer("misconfigured", "The request failed because of an internal server error. "+
+		"It may have taken effect, and calling again will not help.")
 }
 
 // replayAnswer returns the stored answer, with the mark of a replay.
