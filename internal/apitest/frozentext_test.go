@@ -114,7 +114,7 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 	} {
 		t.Run(frozen.why+" in "+filepath.Base(frozen.dir), func(t *testing.T) {
 			t.Parallel()
-			found := stringLiteralsIn(t, filepath.Join("../..", frozen.dir))
+			found := stringLiteralsIn(t, filepath.Join("..", "..", frozen.dir))
 			for _, want := range frozen.literals {
 				prefix, mayContinue := strings.CutSuffix(want, "…")
 				matches := func(got string) bool { return got == want || mayContinue && strings.HasPrefix(got, prefix) }
