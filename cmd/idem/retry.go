@@ -83,7 +83,7 @@ func (f *changeFlags) retryAll(cmd *cobra.Command, s *admin.Store, function stri
 	n, err := s.RetryAll(cmd.Context(), operation, function, f.reason)
 	switch {
 	case err != nil:
-		return fmt.Errorf("could make only %s due: %w", english.Plural(n, "job", ""), err)
+		return fmt.Errorf("stopped after rescheduling %s: %w", english.Plural(n, "job", ""), err)
 	case n == 0:
 		return fmt.Errorf("%w because no %q jobs are waiting in operation %q; check the names with \"idem list --status waiting\"",
 			errNotConfirmed, function, operation)

@@ -33,7 +33,7 @@ func TestReleasesReadATombstoneWhoseResultIsErased(t *testing.T) {
 			f.restore(t, place)
 
 			before := contentSize(t, v, place)
-			if got := run(t, ".", command, "purge", "--scan", "--store", addressOf(place)); !strings.Contains(got, "None of the 1 tombstones") {
+			if got := run(t, ".", command, "purge", "--scan", "--store", addressOf(place)); !strings.Contains(got, "Scanned 1 tombstone and") {
 				t.Errorf("idem purge printed %q, want one tombstone", got)
 			}
 			if after := contentSize(t, v, place); after > before-len(`"receipt for order-7"`) {
