@@ -58,7 +58,7 @@ func (a *Attempt) Extend(_ context.Context, d time.Duration) error {
 
 	switch {
 	case a.run.Ended():
-		return c.newError(ErrLeaseLost, errors.New("the function already returned"))
+		return c.newError(ErrLeaseLost, errors.New("Extend was called after the function already returned"))
 	case c.op.guarantee == ExactlyOnce || a.Fence() == 0:
 		return &Error{Reason: ErrConfig, Operation: c.op.alias, Key: c.key, Detail: "there is no lease to extend", Err: errors.ErrUnsupported}
 	case a.run.Err() != nil && errors.Is(context.Cause(a.run), ErrLeaseLost):

@@ -316,7 +316,7 @@ var (
 
 func checkReplayable(c codec.Codec, t reflect.Type) error {
 	if t.Kind() == reflect.Interface {
-		return errors.New("cannot decode an interface type; pass the concrete error type")
+		return errors.New("cannot decode a stored error into an interface type; pass the concrete error type")
 	}
 	elem := t
 	if t.Kind() == reflect.Pointer {
@@ -329,7 +329,7 @@ func checkReplayable(c codec.Codec, t reflect.Type) error {
 		return nil
 	}
 	if elem.Kind() == reflect.Struct && elem.NumField() > 0 && !hasExportedField(elem) {
-		return errors.New("the type has no exported fields; export them, or implement encoding.BinaryMarshaler")
+		return errors.New("the error type has no exported fields to store; export them, or implement encoding.BinaryMarshaler")
 	}
 	if checker, ok := c.(codec.TypeChecker); ok {
 		return checker.CheckType(t)
@@ -354,7 +354,7 @@ func registerReplayable(e outcome.Error) OperationOption {
 			return errors.New("Replayable: ExactlyOnce rolls back failures instead of storing them; return the failure as part of the result")
 		}
 		if identity.Blank(e.Name) {
-			return errors.New("Replayable: the name is blank; choose a permanent one, because it is stored")
+			return errors.New("Replayable: the error's name is blank; choose a name that won't change, because it is stored with each failure")
 		}
 		for _, other := range op.outcomeFormat.Errors {
 			if other.Name == e.Name || other.Type == e.Type && e.Type != nil {

@@ -158,7 +158,7 @@ func (r *reporter) refuseIfStrict(ctx context.Context, hazard string) error {
 	if !r.settings.strict {
 		return nil
 	}
-	return r.newError(ErrConfig, errors.New("idem.New and Strict reject this call: "+hazard))
+	return r.newError(ErrConfig, errors.New("idem.New and Strict reject this call as unsafe: "+hazard))
 }
 
 // reportIgnoredFields reports the parts of a request that its fingerprint does not cover.

@@ -25,7 +25,7 @@ func WithCodec(write codec.Codec, read ...codec.Codec) Option {
 	return settingOption(func(s *settings, _ *Operation) error {
 		for _, c := range append([]codec.Codec{write}, read...) {
 			if c == nil {
-				return errIfNil("WithCodec", true)
+				return errors.New("WithCodec: a codec must not be nil")
 			}
 			if c.Name() == "" {
 				return fmt.Errorf("WithCodec: codec %T has an empty name; its Name method must return a unique one", c)
@@ -73,7 +73,7 @@ func WithTypeName[T any](name string, former ...string) OperationOption {
 	t := outcome.BaseType(reflect.TypeFor[T]())
 	return operationOnlyOption(func(op *Operation) error {
 		if identity.Blank(name) {
-			return fmt.Errorf("WithTypeName[%v]: the name is blank; choose a permanent one, because it is stored", t)
+			return fmt.Errorf("WithTypeName[%v]: the name is blank; choose a name that won't change, because it is stored with each result", t)
 		}
 		if _, ok := op.typeNames[t]; ok {
 			return fmt.Errorf("WithTypeName[%v] was passed more than once", t)
@@ -99,7 +99,7 @@ func WithTransforms(t ...codec.Transform) OperationOption {
 		}
 		for i, transform := range t {
 			if transform == nil {
-				return errIfNil("WithTransforms", true)
+				return errors.New("WithTransforms: a transform must not be nil")
 			}
 			name := transform.Name()
 			if name == "" || slices.ContainsFunc(t[:i], func(o codec.Transform) bool { return o.Name() == name }) {
@@ -227,7 +227,8 @@ func (c outcomeCoder) checkAndAdaptOutcome(key driver.Key, o Outcome) (Outcome, 
 	case o.action != driver.ResolveCompleted:
 		return o, errors.New("the outcome is empty; use Succeeded, Failed, or NotRun")
 	case o.err != nil && classifyNestedCallError(o.err) != KindUnknown:
-		return o, fmt.Errorf("Failed: find out how the function ended, and record that instead of idem's own error: %w", o.err)
+		return o, fmt.Errorf("Failed: cannot record one of idem's own errors as the outcome (find out how the function ended, "+
+			"and record that instead): %w", o.err)
 	case o.err == nil && o.value == nil:
 		return o, errors.New("Failed: the error must not be nil; pass the function's error, or use Succeeded")
 	}
@@ -282,7 +283,7 @@ func (c outcomeCoder) encodeOutcome(key driver.Key, o Outcome, want *outcome.Typ
 }
 
 var errOutcomeTooLarge = errors.New("the value passed to Succeeded exceeds WithMaxResultSize or the store's limit, " +
-	"so the success is stored without it and duplicates receive ErrResultOmitted")
+	"so only the success is stored; retries receive ErrResultOmitted")
 
 // replay decodes a stored outcome.
 func (c outcomeCoder) replay(ctx context.Context, w anyTask, key driver.Key, record *driver.ClaimResult) error {

@@ -66,8 +66,11 @@ func WithOutcomeAdapter(f OutcomeAdapter) KeyOption { return adapterOption(f) }
 // AdaptOutcomes sets the adapter for all of op's keys whose first scope has the given name. It's
 // intended for transport authors, and returns [ErrConfig] if an argument is nil.
 func AdaptOutcomes(op *Operation, scope string, f OutcomeAdapter) error {
-	if !op.isValid() || f == nil {
-		return configError("", "AdaptOutcomes requires an operation created by idem.New and a non-nil adapter")
+	if !op.isValid() {
+		return configError("", "AdaptOutcomes: the operation is nil or was not created by idem.New")
+	}
+	if f == nil {
+		return configError("", "AdaptOutcomes: the adapter must not be nil")
 	}
 	op.setScopeFuncInfo(scope, scopeFuncInfo{outcomeAdapter: f})
 	return nil

@@ -170,7 +170,7 @@ type pointerPlan struct {
 // pointerToNilEncoding is stored for a pointer to a nil slice, map or interface.
 var pointerToNilEncoding = []byte{formatFixExt1, extPointerToNil, 0}
 
-var errPointerToNil = errors.New("codec: cannot store a pointer to nil, which would be decoded as a nil pointer")
+var errPointerToNil = errors.New("codec: cannot store a pointer to a nil value, because it would be decoded as a nil pointer")
 
 func (r pointerPlan) write(e *encoder, v reflect.Value) error {
 	if v.IsNil() {

@@ -89,7 +89,7 @@ func decodeValue(data []byte, v reflect.Value, limit int) (skipped bool, err err
 		return false, err
 	}
 	if len(rest) > 0 {
-		return false, fmt.Errorf("codec: %d unexpected bytes after the value", len(rest))
+		return false, fmt.Errorf("codec: %d unexpected bytes after the MessagePack value", len(rest))
 	}
 	d := decoders.Get().(*decoder) //nolint:forcetypeassert // the pool holds nothing else
 	defer decoders.Put(d)

@@ -67,7 +67,7 @@ func (f changeForm) toFinding() (admin.Finding, error) {
 	case f.Action == actionNotRun:
 		return admin.FoundNotRun(), nil
 	}
-	return admin.Finding{}, errors.New("choose what happened")
+	return admin.Finding{}, errors.New("choose what happened to this call before you submit the form")
 }
 
 // successMessageByAction contains the messages that are shown after a change, by action.

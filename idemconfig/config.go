@@ -132,7 +132,8 @@ func (o *Operation) classifierOptions() ([]idem.OperationOption, error) {
 		return nil, nil
 	case "default":
 		if o.Strict {
-			return nil, errors.New("storedFailures \"default\" conflicts with strict, which stores only declared failures; remove storedFailures")
+			return nil, errors.New(`storedFailures "default" conflicts with the strict setting, which stores only declared failures; ` +
+				"remove storedFailures")
 		}
 		return nil, nil
 	case "declared":

@@ -169,7 +169,7 @@ func TestOnlyOneCountAtATimeMayUseAnAlias(t *testing.T) {
 	first, err := r.ObserveUnknown(r.operation(t, stores.Memory(t), idem.AtMostOnce), time.Minute)
 	testenv.Must(t, err)
 	onOtherStore := r.operation(t, stores.Memory(t), idem.AtMostOnce)
-	if _, err := r.ObserveUnknown(onOtherStore, time.Minute); err == nil || !strings.Contains(err.Error(), "already counting") {
+	if _, err := r.ObserveUnknown(onOtherStore, time.Minute); err == nil || !strings.Contains(err.Error(), "already called for operation") {
 		t.Errorf("got %v, want a refusal", err)
 	}
 

@@ -121,8 +121,11 @@ func Register(scheme string, open Opener) {
 // Open opens the store at any address that [Parse] accepts. You're responsible for closing it.
 // Returned errors never contain the password, even if the opener's errors do.
 func Open(ctx context.Context, address string, o Options) (Store, error) {
-	if o.MaxConnections < 0 || o.Timeout < 0 {
-		return Store{}, errors.New("store connection limit and timeout must not be negative")
+	if o.MaxConnections < 0 {
+		return Store{}, fmt.Errorf("invalid store connection limit %d; must not be negative", o.MaxConnections)
+	}
+	if o.Timeout < 0 {
+		return Store{}, fmt.Errorf("invalid store timeout %v; must not be negative", o.Timeout)
 	}
 	o.MaxConnections = cmp.Or(o.MaxConnections, DefaultMaxConnections)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)

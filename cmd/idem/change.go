@@ -86,9 +86,9 @@ func (f *changeFlags) find(cmd *cobra.Command, s *admin.Store, key string) (admi
 	case err != nil:
 		return r, err
 	case given("fence") && f.record.fence != r.Fence:
-		return r, fmt.Errorf("expected fence %d, found %d: %w", f.record.fence, r.Fence, admin.ErrChanged)
+		return r, fmt.Errorf("--fence is %d, but the record's fence is %d: %w", f.record.fence, r.Fence, admin.ErrChanged)
 	case given("if-status") && f.status != string(r.Status):
-		return r, fmt.Errorf("expected status %s, found %s: %w", f.status, r.Status, admin.ErrChanged)
+		return r, fmt.Errorf("--if-status is %s, but the record's status is %s: %w", f.status, r.Status, admin.ErrChanged)
 	case f.yes && !given("fence") && f.record.selectsOtherRecord(&r):
 		return r, scopeNeededError(selectingFlags(&r))
 	}

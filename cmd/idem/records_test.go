@@ -141,7 +141,7 @@ func TestExitStatusSaysWhyNothingWasChanged(t *testing.T) {
 		{3, "no record found", []string{"show", "pay-43", "--store", address}},
 		{3, "no record found", []string{"show", "pay-42", "--operation", "refunds", "--store", address}},
 		{4, "cannot resolve the record because its status is succeeded", []string{"resolve", "pay-42", "--not-run", "--why", "x", "--yes", "--store", address}},
-		{4, "expected fence 1, found", []string{"forget", "pay-42", "--why", "x", "--yes", "--fence", "1", "--store", address}},
+		{4, "--fence is 1, but the record's fence is", []string{"forget", "pay-42", "--why", "x", "--yes", "--fence", "1", "--store", address}},
 	} {
 		if got := command(t, row.args...); got.status != row.status || !strings.Contains(got.stdout+got.stderr, row.says) {
 			t.Errorf("%q: got %+v\n\twant the status %d and %q", row.args, got, row.status, row.says)

@@ -58,8 +58,8 @@ func TestChangeLeavesARecordThatWasNotNamed(t *testing.T) {
 
 	wantChange(t, address, exitNotFound, `--scope "ann"`, "forget", "k", "--operation", "payments")
 	wantChange(t, address, exitFailed, "--operation must not be empty", "forget", "k", "--operation", "")
-	wantChange(t, address, exitNotChanged, "expected fence 0, found", "forget", "k", "--fence", "0")
-	wantChange(t, address, exitNotChanged, "expected status unknown, found", "forget", "k", "--if-status", "unknown")
+	wantChange(t, address, exitNotChanged, "--fence is 0, but the record's fence is", "forget", "k", "--fence", "0")
+	wantChange(t, address, exitNotChanged, "--if-status is unknown, but the record's status is", "forget", "k", "--if-status", "unknown")
 	wantChange(t, address, exitDone, "Record deleted", "forget", "k", "--operation", "payments", "--scope", "ann")
 }
 

@@ -60,7 +60,7 @@ func serve(ctx context.Context, c gateway.Config, stderr io.Writer) error {
 
 // errAlreadyLogged is returned by a command that has written its error to the JSON log. The program then exits without printing
 // the error, so that no line of plain text follows the lines of JSON.
-var errAlreadyLogged = errors.New("the error is in the log")
+var errAlreadyLogged = errors.New("the gateway failed; see its log for the cause")
 
 // durationAsText writes a duration with its unit, instead of as a number of nanoseconds.
 func durationAsText(_ []string, a slog.Attr) slog.Attr {

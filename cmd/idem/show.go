@@ -38,7 +38,8 @@ func showCommand() *cobra.Command {
 			return err
 		}
 		if which.fence != 0 && !which.hasFence(r) {
-			return fmt.Errorf("expected fence %d, found %d, so the key ran again or this is a different record; remove --fence to see it",
+			return fmt.Errorf("expected fence %d, found %d, so the function ran again or this is a different record; "+
+				"remove --fence to see the current record",
 				which.fence, r.Fence)
 		}
 		if stepKey.isRequested() {

@@ -30,7 +30,7 @@ type protobuf struct{}
 // New returns the codec, which is named "protobuf".
 func New() codec.Codec { return protobuf{} }
 
-var errNotWrittenByCodec = errors.New("protobuf: stored bytes were not written by this codec")
+var errNotWrittenByCodec = errors.New("protobuf: cannot decode stored bytes that were not written by this codec")
 
 func (protobuf) Name() string { return "protobuf" }
 

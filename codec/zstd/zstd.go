@@ -98,7 +98,7 @@ func (t *transform) Seal(dst, outcome, _ []byte) ([]byte, error) {
 func (t *transform) Open(dst, stored, _ []byte) ([]byte, error) {
 	switch {
 	case len(stored) == 0 || stored[0] > prefixCompressed:
-		return nil, errors.New("zstd: outcome was not written by this package")
+		return nil, errors.New("zstd: cannot decompress outcome: it was not written by this package")
 	case stored[0] == prefixUncompressed:
 		return append(dst, stored[1:]...), nil
 	}

@@ -70,7 +70,8 @@ func (r *attributeReader) require(name string, valid bool) {
 func (r *attributeReader) header() revision {
 	layout := r.number(attrLayout)
 	if r.err == nil && layout > layoutVersion {
-		r.err = errs.Wrapf(driver.ErrNewerFormat, "record has layout %d, but this version of idem supports only %d; upgrade idem", layout, layoutVersion)
+		r.err = errs.Wrapf(driver.ErrNewerFormat, "record has layout version %d, but this version of idem supports only %d; "+
+			"upgrade idem", layout, layoutVersion)
 	}
 	r.require(attrLayout, layout == layoutVersion)
 

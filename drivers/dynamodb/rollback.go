@@ -14,7 +14,7 @@ import (
 // already debited. Its error would then deny an effect that happened. The function's reads aren't isolated, and DynamoDB doesn't
 // promise to report every failed condition of a commit, so a run's own error counts only if the rollback finds its holds intact.
 
-var errOvertaken = errors.New("another call wrote the record")
+var errOvertaken = errors.New("another call changed the record during this transaction")
 
 // confirmFailure rolls back a transaction that failed. It returns [driver.ErrConflict] if a duplicate may have caused the failure.
 func (tx *transaction) confirmFailure(ctx context.Context, failure error) error {
@@ -36,7 +36,8 @@ func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) er
 
 	err := eachParallel(tx.takeHeldItems(keep), func(h heldItem) error { return h.drop(ctx) })
 	if err != nil { // only the message is kept, because ErrUnknown would suggest a commit
-		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: a duplicate may have taken over the key: %s", err.Error())
+		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: could not release the key, and a duplicate call may have taken it over: "+
+			"%s", err.Error())
 	}
 	return nil
 }

@@ -115,7 +115,7 @@ func TestInvalidTransactionCommitsNothingAndFreesTheKey(t *testing.T) {
 	}
 
 	for message, writes := range map[string][]types.TransactWriteItem{
-		"it has 101 items":                tooMany,
+		"transaction has 101 items":       tooMany,
 		"multiple operations on one item": {remove, remove},
 		"size":                            {huge},
 		"check each TableName":            {{Put: &types.Put{TableName: aws.String("misspelled"), Item: tab.create("a").Put.Item}}},

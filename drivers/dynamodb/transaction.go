@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-var errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "idemdynamodb: the context's ExactlyOnce function already returned; "+
-	"wait for its goroutines before returning")
+var errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "idemdynamodb: transaction was used after its ExactlyOnce function already returned; "+
+	"have the function wait for its goroutines")
 
 // transaction collects what an ExactlyOnce call and the calls nested in it will commit. It exists only in this process.
 type transaction struct {

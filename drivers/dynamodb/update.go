@@ -98,7 +98,7 @@ func updateFromGuess[Answer any](ctx context.Context, s *Store, key driver.Key, 
 		seen = &stored
 		confirmed = true
 	}
-	return none, item{}, errs.Wrapf(driver.ErrConflict, "idemdynamodb: other calls keep changing the record")
+	return none, item{}, errs.Wrapf(driver.ErrConflict, "idemdynamodb: gave up updating the record because other calls keep changing it")
 }
 
 func (s *Store) readItem(ctx context.Context, id recordID) (item, error) {

@@ -17,8 +17,8 @@ const maxUpdateTries = 20
 var (
 	contentionBackoff = wait.Backoff{First: 100 * time.Microsecond, Longest: 50 * time.Millisecond}
 
-	errContended = errs.Wrapf(driver.ErrUnknown, "other calls changed the record %d times in a row, "+
-		"and the write may have been applied; try again", maxUpdateTries)
+	errContended = errs.Wrapf(driver.ErrUnknown, "gave up after other calls changed the record %d times in a row, "+
+		"but the write may have been applied; try again", maxUpdateTries)
 	errRecordCreatedTooSlowly = errs.Wrapf(driver.ErrUnknown, "creating the record took more than %v, "+
 		"and the write may have been applied; try again", maxRecordCreationTime)
 )

@@ -134,7 +134,7 @@ func decodeRecord(id recordID, value []byte) (storedRecord, nonce, error) {
 	case in.kind != kindRecord, !in.isAtEnd(), !r.Valid(), !hasParent && r.step != stepLink{}:
 		return storedRecord{}, nonce{}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: invalid fields")
 	case recordIDOf(r.key) != id:
-		return storedRecord{}, nonce{}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: it belongs to another key")
+		return storedRecord{}, nonce{}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: the stored value belongs to another key")
 	}
 	return r, in.nonce, nil
 }
@@ -154,7 +154,7 @@ func decodeEntry(value []byte) (recordID, error) {
 	}
 	id, ok := parseID(string(in.readBytes()))
 	if !ok || in.kind != kindIndexEntry || !in.isAtEnd() {
-		return "", errs.Wrapf(driver.ErrCorrupt, "corrupt record: not an index entry")
+		return "", errs.Wrapf(driver.ErrCorrupt, "corrupt record: a value in the index is not an index entry")
 	}
 	return id, nil
 }

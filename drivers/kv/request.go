@@ -42,7 +42,7 @@ func (b timeLimitedBackend) get(ctx context.Context, key string) (value []byte, 
 	err = callWithTimeout(ctx, "Get", func(ctx context.Context) (err error) {
 		value, revision, err = b.backend.Get(ctx, key)
 		if err == nil && revision == "" && len(value) > 0 {
-			return errors.New("backend returned a value without a revision; fix the backend")
+			return errors.New("backend bug: Get returned a value without a revision")
 		}
 		return err
 	})
@@ -74,7 +74,7 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 		}
 		for _, key := range found {
 			if !strings.HasPrefix(key, folder) {
-				return fmt.Errorf("backend returned a key outside folder %q; fix the backend", folder)
+				return fmt.Errorf("backend bug: listing folder %q returned a key outside that folder", folder)
 			}
 			if key > after {
 				keys = append(keys, key)

@@ -53,7 +53,7 @@ func (s *Store) sweepInBackground() {
 	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()
 
-	err := errors.New("backend called runtime.Goexit")
+	err := errors.New("backend called runtime.Goexit instead of returning")
 	defer func() {
 		if panicked := recover(); panicked != nil {
 			err = fmt.Errorf("backend panicked: %v", panicked)

@@ -43,7 +43,8 @@ func (c bsonCodec) Append(dst []byte, v any) ([]byte, error) {
 			return append(dst, data...), nil
 		}
 	}
-	return nil, fmt.Errorf("idemmongo: %v value does not survive a BSON round trip; return a struct and use the default codec", t)
+	return nil, fmt.Errorf("idemmongo: cannot store a %v value because it does not survive a BSON round trip; "+
+		"return a struct and use the default codec", t)
 }
 
 func (bsonCodec) Decode(data []byte, v any) error {

@@ -16,10 +16,13 @@ import (
 const sessionLockTimeout = 10 * time.Second
 
 var (
-	errSessionBusy      = errs.Wrapf(driver.ErrBusy, "another call is using the transaction; pass a nested call its direct caller's context")
-	errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "the context's transaction already ended; wait for all calls before ending it")
+	errSessionBusy = errs.Wrapf(driver.ErrBusy, "timed out because another call is using the transaction; "+
+		"give a nested call the context of the function that makes it")
+	errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "the context's transaction already ended; "+
+		"wait for all calls in a transaction to return before you end it")
 	errPanicked         = errors.New("the function panicked")
-	errJoinedCallFailed = errors.New("a nested call failed, and MongoDB cannot roll back only that call (return its error from the function)")
+	errJoinedCallFailed = errors.New("a nested call failed, and MongoDB cannot roll back only that call (the outer function must return the " +
+		"nested call's error)")
 )
 
 // joinTransaction runs fn in the transaction of outer. If the call fails, so does the transaction.

@@ -155,7 +155,7 @@ func (s *Store) undoClaim(ctx context.Context, p *driver.ClaimParams, granted *d
 	if err != nil {
 		return opaqueErrorf("idemredis: claim: could not confirm the claim (%v) or release it (%v)", cause, err)
 	}
-	return errs.Wrapf(driver.ErrBusy, "idemredis: claim: released an unconfirmed claim: %w", opaqueErrorf("%v", cause))
+	return errs.Wrapf(driver.ErrBusy, "idemredis: claim: undid the claim because it was not confirmed as durable: %w", opaqueErrorf("%v", cause))
 }
 
 // opaqueError has the text of other errors, but does not wrap them, because a wrapped error such as [driver.ErrBusy]

@@ -92,8 +92,8 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	case r.State == driver.StateReleased: // a released record has no owner in any format, so the missing owner proves nothing
 		return false, nil
 	}
-	return false, errors.New("idemredis: cannot determine the record's format: " +
-		"it has no owner, and may be a first-format record that a later version rewrote")
+	return false, errors.New("idemredis: cannot determine the record's format: it has no owner field, " +
+		"so it may be in idem's first storage format, rewritten by a later version")
 }
 
 func isRefusedCommand(err error) bool {

@@ -22,7 +22,7 @@ type node struct {
 }
 
 // errMasterDown means that a part of a cluster's records cannot be read.
-var errMasterDown = errors.New("a cluster master is not responding")
+var errMasterDown = errors.New("a cluster master is not responding, so its records cannot be read")
 
 // masters returns the servers that accept writes, sorted by their addresses. If some masters of a cluster do not answer,
 // it returns the others, and errMasterDown.

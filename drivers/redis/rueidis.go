@@ -67,7 +67,7 @@ func (c rueidisClient) DoOnNode(ctx context.Context, addr string, commands ...Co
 	}
 	node, ok := c.client.Nodes()[addr]
 	if !ok {
-		return nil, fmt.Errorf("key moved to %s, which the client has not discovered yet", addr)
+		return nil, fmt.Errorf("key moved to cluster node %s, which the client has not discovered yet", addr)
 	}
 	return rueidisClient{client: node}.DoOnOneConn(ctx, commands...), nil
 }

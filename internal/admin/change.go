@@ -26,7 +26,7 @@ type Reason struct{ Who, Why string }
 
 func (r Reason) check() error {
 	if identity.Blank(r.Who) || identity.Blank(r.Why) {
-		return errors.New("your name and reason must not be blank")
+		return errors.New("both your name and a reason for the change are required")
 	}
 	return nil
 }

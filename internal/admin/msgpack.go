@@ -40,14 +40,14 @@ func fromMessagePack(data []byte) (json.RawMessage, []Text, error) {
 		return nil, nil, err
 	}
 	if in.Len() > 0 {
-		return nil, nil, errors.New("unexpected data after the value")
+		return nil, nil, errors.New("unexpected data after the MessagePack value")
 	}
 	return t.out.Bytes(), t.textFields, nil
 }
 
 func (t *msgpackToJSON) writeValue() error {
 	if len(t.path) > maxMsgpackDepth || t.keyDepth > maxNestedMapKeyDepth {
-		return errors.New("the value is nested too deeply")
+		return errors.New("the MessagePack value is nested too deeply")
 	}
 	code, err := t.dec.PeekCode()
 	switch {

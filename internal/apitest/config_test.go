@@ -115,7 +115,7 @@ func TestErrorsOfNewOperationSayWhatToChange(t *testing.T) {
 		{"p", memory, idem.AtMostOnce, idem.WithFailurePolicy(idem.PolicyHold), "requires AtLeastOnce"},
 		{"p", memory, idem.AtMostOnce, idem.WithFailOpen(), "requires AtLeastOnce"},
 		{"p", memory, idem.AtLeastOnce, idem.WithClassifier(nil), "WithClassifier: the argument must not be nil"},
-		{"p", memory, idem.AtLeastOnce, idem.WithCodec(nil), "WithCodec: the argument must not be nil"},
+		{"p", memory, idem.AtLeastOnce, idem.WithCodec(nil), "WithCodec: a codec must not be nil"},
 		{"p", memory, idem.AtLeastOnce, idem.WithLogger(nil), "WithLogger: the argument must not be nil"},
 		{"p", memory, idem.AtLeastOnce, idem.OperationOption(nil), ""},
 	}
@@ -149,7 +149,7 @@ func TestWrongCallIsRefusedBeforeTheStoreIsAsked(t *testing.T) {
 		{"k", []idem.ExecuteOption{idem.On(nil)}, idem.ErrConfig, "On: the operation is nil"},
 		{"k", []idem.ExecuteOption{idem.On(op)}, idem.ErrConfig, "On was passed more than once"},
 		{"k", []idem.ExecuteOption{idem.Alias("payments")}, idem.ErrConfig, "both On and an alias"},
-		{"k", []idem.ExecuteOption{idem.Alias("")}, idem.ErrConfig, "the alias must not be empty"},
+		{"k", []idem.ExecuteOption{idem.Alias("")}, idem.ErrConfig, "alias passed to the call must not be empty"},
 		{"k", []idem.ExecuteOption{idem.WithScope("")}, idem.ErrConfig, "the scope must not be empty"},
 		{"k", []idem.ExecuteOption{idem.IfUnchanged(idem.Record{Info: idem.Info{Fence: 1}, State: driver.StateUncertain})}, idem.ErrConfig, "apply only to Resolve"},
 		{"k", []idem.ExecuteOption{idem.WithLeaseTTL(30)}, idem.ErrConfig, "did you mean 30*time.Second?"},

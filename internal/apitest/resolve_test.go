@@ -154,7 +154,7 @@ func TestResolvedResultThatIsLeftOutIsLogged(t *testing.T) {
 	_, _ = idem.Execute(t.Context(), "pay-42", timesOut, idem.On(op))
 
 	testenv.Must(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded(strings.Repeat("x", 200))))
-	if !strings.Contains(log.String(), "the success is stored without it") {
+	if !strings.Contains(log.String(), "only the success is stored") {
 		t.Errorf("got the log %q, want a line on the result", log.String())
 	}
 	_, err := idem.Execute(t.Context(), "pay-42", timesOut, idem.On(op))

@@ -273,7 +273,7 @@ func TestWrongStepsAreRefused(t *testing.T) {
 	op := newOperation(t, idem.AtLeastOnce)
 	_, outside := idem.Step(t.Context(), "a", one)
 	var leaked context.Context
-	says := map[string]error{"outside a run": outside}
+	says := map[string]error{"outside a protected function": outside}
 	err := idem.Do(t.Context(), "trip", func(ctx context.Context) error {
 		leaked = ctx //nolint:fatcontext // the test uses the context after the run
 		_, err := idem.Step(ctx, "a", one)

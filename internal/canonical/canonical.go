@@ -89,7 +89,7 @@ func (w *writer) measure() error {
 			i = w.stringEnd(i) - 1
 		case '{', '[':
 			if open = append(open, len(w.inner)); len(open) > maxDepth {
-				return fmt.Errorf("nested more than %d levels deep", maxDepth)
+				return fmt.Errorf("the document is nested more than %d levels deep", maxDepth)
 			}
 			w.inner = append(w.inner, container{})
 		case '}', ']':

@@ -14,7 +14,7 @@ func appendNumber(dst []byte, text string) ([]byte, error) {
 	if i := strings.IndexAny(text, "eE"); i >= 0 {
 		var err error
 		if exponent, err = strconv.Atoi(text[i+1:]); err != nil || exponent > 1<<30 || exponent < -1<<30 {
-			return nil, fmt.Errorf("the exponent of %.40q is out of range", strings.Clone(text)) // so text can stay on the stack
+			return nil, fmt.Errorf("the exponent of JSON number %.40q is out of range", strings.Clone(text)) // so text can stay on the stack
 		}
 		mantissa = text[:i]
 	}

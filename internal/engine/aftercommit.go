@@ -15,8 +15,8 @@ import (
 
 var (
 	errUnobservableCommit = errors.New("idem cannot see when your own transaction commits; " +
-		"call AfterCommit after the transaction ends, with the context that it began with")
-	errRolledBack = errors.New("the context's transaction was not committed")
+		"call AfterCommit once the transaction ends, and pass the context from before it began")
+	errRolledBack = errors.New("the context's transaction was not committed, so the AfterCommit function will not run")
 )
 
 // commitHooks are the functions that wait for the commit of one run of an ExactlyOnce function. A nested run has a separate list,

@@ -149,7 +149,7 @@ func (e *Engine) writeLastFailure(ctx context.Context, claim driver.ClaimParams,
 	return err
 }
 
-var errLastFailureBusy = errors.New("another run is updating this job's last error")
+var errLastFailureBusy = errors.New("another run of this job is updating the job's last error")
 
 // KeepsLastFailures reports whether the driver can do all that [Engine.WriteLastFailure] needs.
 func (e *Engine) KeepsLastFailures() bool {

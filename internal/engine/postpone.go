@@ -42,5 +42,5 @@ func (e *Engine) postponeResumeUntilRetry(ctx context.Context, c *Call, a Answer
 	return a, failure
 }
 
-var errAwaitingCallerRetry = errors.New("the caller received a failure, but an earlier run may have taken effect; " +
-	"the call stays unfinished until it is retried or resolved")
+var errAwaitingCallerRetry = errors.New("this run failed, but an earlier run may have taken effect; " +
+	"the call stays unfinished until the caller retries it or you resolve it")

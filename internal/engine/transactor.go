@@ -22,7 +22,7 @@ type functionResult struct {
 	err        error
 }
 
-var errFunctionDidNotReturn = errors.New("the function did not return")
+var errFunctionDidNotReturn = errors.New("the function panicked or called runtime.Goexit")
 
 // pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller's context has ended.
 type pendingTransaction struct {

@@ -35,9 +35,9 @@ type joinableTransaction interface{ JoinedBy(d driver.Driver) bool }
 // mongoSession is what the client of MongoDB keeps in a context.
 type mongoSession interface{ TransactionRunning() bool }
 
-var errOuterMongoTransaction = errors.New("the function uses its caller's MongoDB transaction, " +
-	"so a rollback would undo the effect but keep the outcome; " +
-	"call idem outside the transaction, or pass its context through a MongoDB store's FindTransaction")
+var errOuterMongoTransaction = errors.New("the function runs in its caller's MongoDB transaction, " +
+	"so a rollback would undo its writes but keep idem's stored outcome; " +
+	"call idem outside the transaction, or pass the context through a MongoDB store's FindTransaction")
 
 // reportOuterMongoTransaction reports the first function that finds its caller's MongoDB transaction in its context.
 func (r *Run) reportOuterMongoTransaction(s mongoSession) {

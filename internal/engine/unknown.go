@@ -8,7 +8,7 @@ import (
 // The causes of an unknown outcome whose function has returned no error.
 var (
 	errPanicked          = errors.New("the function panicked or called runtime.Goexit")
-	errDoNotRecordCalled = errors.New("the function called Attempt.DoNotRecord")
+	errDoNotRecordCalled = errors.New("the function called Attempt.DoNotRecord, so its outcome was not stored")
 )
 
 // unknownOutcomeCause returns why a run has not ended with an outcome.

@@ -45,8 +45,8 @@ type Fingerprints struct {
 func FingerprintBytes(secret, request []byte) []byte { return hashRequest(secret, kindBytes, request) }
 
 var (
-	errInvalidUTF8 = errors.New("it contains invalid UTF-8")
-	errCycle       = errors.New("it contains itself")
+	errInvalidUTF8 = errors.New("the value contains invalid UTF-8")
+	errCycle       = errors.New("the value contains itself")
 )
 
 // Fingerprint encodes the request as JSON and returns its fingerprints. If
@@ -90,7 +90,7 @@ func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err er
 	}
 	form, err = canonical.Append(nil, doc)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot fingerprint this JSON: %w; use WithFingerprintBytes instead", err)
+		return nil, nil, fmt.Errorf("cannot fingerprint the value's JSON: %w; use WithFingerprintBytes instead", err)
 	}
 	if len(fields) == 0 {
 		return doc, form, nil

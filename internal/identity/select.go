@@ -18,7 +18,7 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 		for name := range strings.SplitSeq(field, ".") {
 			var members map[string]json.RawMessage
 			if err := json.Unmarshal(current, &members); err != nil {
-				return nil, fmt.Errorf("fingerprint field %q is not inside a JSON object", field)
+				return nil, fmt.Errorf("cannot select fingerprint field %q because its parent is not a JSON object", field)
 			}
 			current, found = members[name]
 			if !found {
@@ -33,7 +33,7 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 		}
 	}
 	if len(chosen) == 0 {
-		return nil, fmt.Errorf("the fingerprint value has none of the fields %q", fields)
+		return nil, fmt.Errorf("the value to fingerprint has none of the fields %q", fields)
 	}
 	return json.Marshal(chosen)
 }

@@ -46,7 +46,8 @@ func ListUnknown(ctx context.Context, d driver.Driver, keySpace string) iter.Seq
 				yield(nil, err)
 				return
 			case space.IsCutOffIn(r.Key.Scope):
-				yield(nil, misuse(errors.New("the operation's name is too long to tell its records from others; use idem list")))
+				yield(nil, misuse(errors.New("the operation's name is too long to tell its records from other operations' records; "+
+					"use the idem list command instead")))
 				return
 			case seen[r.Key], !space.Contains(r.Key.Scope):
 				continue

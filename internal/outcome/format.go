@@ -161,7 +161,7 @@ func (f *Format) Open(key driver.Key, stored []byte) ([]byte, error) {
 		}
 	}
 	if envelope.IsTransformed(data) {
-		return nil, errors.New("the transforms were applied twice")
+		return nil, errors.New("the stored outcome is malformed because its transforms were applied twice")
 	}
 	return data, nil
 }

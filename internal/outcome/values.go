@@ -38,7 +38,7 @@ func CutValues(o *envelope.Outcome) (name string, values map[string]string, err 
 	}
 	parts, ok := identity.SplitParts(o.Text)
 	if !ok || len(parts)%2 != 0 {
-		return "", nil, errors.New("its saved context values are corrupt")
+		return "", nil, errors.New("the saved context values are corrupt")
 	}
 
 	values = make(map[string]string, len(parts)/2)

@@ -26,13 +26,13 @@ func CheckWhole(codecName string, stored, again []byte) error {
 	case bytes.Equal(stored, again):
 		return nil
 	case parse == nil && len(again) < len(stored):
-		return errors.New("it contains data that this version of your program does not recognize")
+		return errors.New("the input contains data that this version of your program does not recognize")
 	case parse == nil:
 		return nil
 	}
 
 	if path, found := findMissingPath(parse(stored), parse(again)); found {
-		return fmt.Errorf("it contains field %q, which this version of your program does not recognize", path[1:])
+		return fmt.Errorf("the input contains field %q, which this version of your program does not recognize", path[1:])
 	}
 	return nil
 }

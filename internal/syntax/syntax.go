@@ -90,7 +90,8 @@ func StoreAddress(setting string) (string, error) {
 // CheckVariable returns an error if only a part of the setting of a store looks like a variable.
 func CheckVariable(setting string) error {
 	if strings.Contains(setting, "${") && !envVariablePattern.MatchString(setting) {
-		return errors.New("a variable must be the entire store URL, as in ${DATABASE_URL}; in a password, escape $ as %24")
+		return errors.New("an environment variable must be the entire store URL, as in ${DATABASE_URL}; " +
+			"if the $ is part of a password, escape it as %24")
 	}
 	return nil
 }

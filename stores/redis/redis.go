@@ -88,7 +88,7 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	}
 	u, err := url.Parse(address)
 	if err != nil || u.Opaque != "" {
-		return rueidis.ClientOption{}, errors.New("not a server URL")
+		return rueidis.ClientOption{}, errors.New("the address is not a valid Redis URL")
 	}
 	u.Scheme = strings.Replace(u.Scheme, "valkey", "redis", 1)
 	u.Path = strings.TrimSuffix(u.Path, "/")

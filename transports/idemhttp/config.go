@@ -75,7 +75,7 @@ func newConfig(opts []Option) (config, error) {
 // checkMethod returns an error if requests with the method of a route have no keys.
 func (c *config) checkMethod(method string) error {
 	if !slices.Contains(c.methods, method) {
-		return fmt.Errorf("method %q is not protected; use one of %s", method, strings.Join(c.methods, ", "))
+		return fmt.Errorf("the middleware does not protect method %q; use one of %s", method, strings.Join(c.methods, ", "))
 	}
 	return nil
 }

@@ -220,7 +220,7 @@ func TestWrongOptionsSayWhatToWrite(t *testing.T) {
 		`WithMethods: method "GET" does not need a key`: idemhttp.WithMethods(http.MethodPost, http.MethodGet),
 		"at least one method is required":               idemhttp.WithMethods(),
 		"WithKey: argument must not be nil":             idemhttp.WithKey(nil),
-		"header names must not be empty":                idemhttp.WithHeaderNames("", "x"),
+		"key header name must not be empty":             idemhttp.WithHeaderNames("", "x"),
 		`"payments" must begin with a slash`:            idemhttp.WithEqualPaths("/payments", "payments"),
 		"must stand for one whole segment":              idemhttp.WithEqualPaths("/orders/{id:[0-9]+}", "/orders/{id}"),
 		"use the same names in all paths":               idemhttp.WithEqualPaths("/orders/{id}", "/orders/{order}"),

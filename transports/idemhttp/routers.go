@@ -47,8 +47,9 @@ func (x *handlerRun) reportedErrPreventsStoring() bool {
 }
 
 var (
-	errCannotRerunHandler = errors.New("idemhttp: transaction was rolled back, and the router cannot rerun the handler")
-	errRecorderBypassed   = errors.New("handler's response bypassed the middleware, so the request is not protected; " +
+	errCannotRerunHandler = errors.New("idemhttp: transaction was rolled back and cannot be retried here, " +
+		"because the router cannot rerun the handler")
+	errRecorderBypassed = errors.New("handler's response bypassed the middleware, so the request is not protected; " +
 		"use the adapter for your router, such as idemgin")
 	errEchoWroteNothing        = errors.New("handler wrote no response, and echo.WrapMiddleware hides whether it failed; use idemecho4 or idemecho5")
 	errFiberAdaptorUnsupported = errors.New("adaptor.HTTPMiddleware runs the handler after the middleware returns; use idemfiber2 or idemfiber3")
@@ -115,7 +116,8 @@ func (x *handlerRun) checkEmptyResponse(r *http.Request, statusBefore int) error
 		x.writeRefusal(&x.rec, r, x.misconfiguredRefusal(r, x.key, errEchoWroteNothing))
 		return errEchoWroteNothing
 	case x.routerWrapper == echoWrapper:
-		x.logger.WarnContext(x, "idemhttp: storing an empty 200 response", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
+		x.logger.WarnContext(x, "idemhttp: storing an empty 200 response although the handler may have "+
+			"failed", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
 	}
 	return nil
 }

@@ -159,7 +159,7 @@ func (h consumer) ownsPartition(last *kgo.Record) bool {
 	return h.client.CommittedOffsets()[last.Topic][last.Partition].Offset == last.Offset+1
 }
 
-var errRebalanced = errors.New("idemkafka: group rebalanced before the commit")
+var errRebalanced = errors.New("idemkafka: offsets were not committed because the consumer group rebalanced")
 
 // commit commits the record done, unless the partition was lost. Kafka accepts a commit from every
 // member of the group, so a late commit would rewind the new owner's offset.

@@ -24,7 +24,7 @@ type answer struct {
 	failure error // why the tool failed; nil if it succeeded
 }
 
-var errNeedsClientInput = errors.New("tool asked the client for input")
+var errNeedsClientInput = errors.New("tool asked the client for input, so its result is not stored")
 
 // newAnswer returns the answer for the return values of a handler. It is the same answer that the
 // SDK would send.

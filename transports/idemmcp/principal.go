@@ -15,7 +15,7 @@ import (
 
 var (
 	errNoPrincipal = errors.New("WithPrincipal function returned an empty principal")
-	errNoUser      = errors.New("request has no user, but idem.New and Strict require one; " + noUserHint)
+	errNoUser      = errors.New("request has no authenticated user, which idem.New and Strict require; " + noUserHint)
 )
 
 const noUserHint = "use auth.RequireBearerToken with a UserID, or pass WithPrincipal, or WithoutPrincipal if callers may share keys" +

@@ -95,7 +95,8 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	name := message.HandlerNameFromCtx(d.Context())
 	if name == "" {
-		return "", errors.New("handler has no name; add it to a message.Router under a stable name, because the name is stored")
+		return "", errors.New("handler has no name; add it to a message.Router with a name that won't change, " +
+			"because the name is part of each stored key")
 	}
 	key, err := of(d.Message)
 	if key == "" || err != nil {

@@ -27,7 +27,7 @@ func parse(u stores.URL) (location, error) {
 		return location{}, errors.New("store URL must not contain credentials; use " + urlFormat + " and set AWS_PROFILE, " +
 			"or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	case !hasSlashes || table == "" || u.Name != "":
-		return location{}, errors.New("store URL must name the table after the two slashes, with no #NAME; use " + urlFormat)
+		return location{}, errors.New(`store URL must have the table name right after "://" and no #NAME suffix; use ` + urlFormat)
 	case strings.ContainsAny(table, ":/") || strings.HasSuffix(table, ".amazonaws.com"):
 		return location{}, errors.New("store URL must name a table, not a host or path; use " + urlFormat + ", and set AWS_ENDPOINT_URL_DYNAMODB " +
 			"for a custom endpoint")

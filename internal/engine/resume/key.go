@@ -26,13 +26,13 @@ const (
 )
 
 // ErrHanging says that a key is due, and that no function has returned for a long time.
-var ErrHanging = errors.New("cannot resume more calls because none of the running ones returned for a whole lease; " +
-	"set timeouts on their requests")
+var ErrHanging = errors.New("cannot resume more calls because no resumed function has returned for a whole lease period; " +
+	"add timeouts to the requests that those functions make")
 
 var (
-	errTooManyCrashes = errors.New("the process crashed during the tenth attempt or later")
+	errTooManyCrashes = errors.New("the call was attempted at least 10 times, and the process crashed during the last attempt")
 	errMaxAgeExceeded = errors.New("the function did not finish within 24 hours")
-	errNewerFormat    = errors.New("the call's record was written in a newer version's format")
+	errNewerFormat    = errors.New("the call's record was written by a newer version of idem")
 )
 
 // updateResult is the result of a [keyUpdate].

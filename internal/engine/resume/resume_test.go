@@ -178,7 +178,8 @@ func TestKeyIsGivenUpIfItsTenthProcessDiesOrAfterADay(t *testing.T) {
 		failed := unfinished("failed", 10)
 		failed.State = driver.StateReleased
 		want(t, watch(t, newStore(unfinished("often", 10), old, failed), 3, 20*time.Hour, func(string) {}),
-			"give up often: the process crashed during the tenth attempt or later", "give up old: the function did not finish within 24 hours",
+			"give up often: the call was attempted at least 10 times, and the process crashed during the last attempt",
+			"give up old: the function did not finish within 24 hours",
 			"run failed after 1h0m0s")
 	})
 }

@@ -56,7 +56,7 @@ type Outcome struct {
 
 var (
 	// ErrNewer: the outcome was written by a newer version of idem.
-	ErrNewer = errors.New("written in a newer format")
+	ErrNewer = errors.New("the data was written in a newer format")
 	// ErrMalformed: the bytes are not an outcome, or are damaged.
 	ErrMalformed = errors.New("malformed outcome")
 )
@@ -103,7 +103,7 @@ func Close(data []byte) []byte {
 // them.
 func Open(stored []byte) ([]byte, error) {
 	if len(stored) > 0 && stored[0] > Format {
-		return nil, fmt.Errorf("%w: %d", ErrNewer, stored[0])
+		return nil, fmt.Errorf("%w (version %d)", ErrNewer, stored[0])
 	}
 	body := stored[:max(len(stored)-SumSize, 0)]
 	if len(body) == 0 || crc32.Checksum(body, castagnoli) != binary.BigEndian.Uint32(stored[len(body):]) {
@@ -123,7 +123,7 @@ func Parse(data []byte) (Outcome, error) {
 	case len(data) < 3:
 		return Outcome{}, fmt.Errorf("%w: %d bytes", ErrMalformed, len(data))
 	case data[0] > Format:
-		return Outcome{}, fmt.Errorf("%w: %d", ErrNewer, data[0])
+		return Outcome{}, fmt.Errorf("%w (version %d)", ErrNewer, data[0])
 	case data[0] != Format, data[1] > MaxTransforms:
 		return Outcome{}, ErrMalformed
 	}

@@ -88,7 +88,8 @@ func (types responseTypes) toMessage(value any) (proto.Message, error) {
 	case json.RawMessage:
 		t, err := protoregistry.GlobalTypes.FindMessageByName(types[0])
 		if err != nil || len(types) > 1 {
-			return nil, fmt.Errorf("cannot tell which of the types %q the JSON represents; pass the protobuf message to Operation.Correct", types)
+			return nil, fmt.Errorf("cannot choose a response type for the JSON among %q; "+
+				"pass a protobuf message to Operation.Correct instead", types)
 		}
 		m := t.New().Interface()
 		return m, protojson.Unmarshal(v, m)

@@ -21,7 +21,8 @@ func Parse(file []byte) (Config, error) {
 		file = withoutCommentLines(file)
 	}
 	if len(file) > maxParsedSize && !routesKeyPattern.Match(file) {
-		return c, fmt.Errorf("the file has more than %d MiB of settings but no routes; check that it's the right file", maxParsedSize>>20)
+		return c, fmt.Errorf("the configuration file has more than %d MiB of settings but no routes; "+
+			"check that it's the right file", maxParsedSize>>20)
 	}
 	if len(bytes.TrimSpace(file)) == 0 {
 		return c, nil

@@ -26,7 +26,7 @@ func (g *Gateway) addRoute(route Route, h http.Handler, logger *slog.Logger) err
 	}
 	if registerPatterns(&g.routes, pattern) != nil { // the error of ServeMux names lines of Go code, so it is replaced
 		other := slices.IndexFunc(g.patterns, func(other string) bool { return registerPatterns(new(http.ServeMux), other, pattern) != nil })
-		return fmt.Errorf("conflicts with route %q because some requests match both and neither is more specific; "+
+		return fmt.Errorf("this route conflicts with route %q because some requests match both and neither is more specific; "+
 			"remove or narrow one of them", g.patterns[other])
 	}
 	g.patterns = append(g.patterns, pattern)
@@ -63,13 +63,15 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 	case method != "" && !isProtectedMethod(method) && !isSafeMethod(method) && r.Key != keyIgnored:
 		return "", fmt.Errorf("invalid method %q; use POST, PUT, PATCH, or DELETE, or omit the method to protect all four", method)
 	case strings.ContainsAny(host, "*^") || strings.Count(host, ":") == 1:
-		return "", errors.New(`the host must not have a scheme, port, or wildcard; write it as in "POST shop.example/payments", or omit it`)
+		return "", errors.New("the route's host must not have a scheme, port, or wildcard; " +
+			`use a pattern such as "POST shop.example/payments", or omit the host`)
 	case cleanPath(where) != where:
 		return "", fmt.Errorf("the path is not in canonical form; use %q", cleanPath(where))
 	case isSafeMethod(method) && r.Key != keyIgnored:
-		logger.Warn("route protects nothing because its method needs no key", "route", r.Match)
+		logger.Warn("route protects nothing because GET, HEAD, OPTIONS, and TRACE requests are never deduplicated", "route", r.Match)
 	case host != "" && host != "localhost" && !strings.ContainsAny(host, ".:"):
-		logger.Warn("route matches only one host", "route", r.Match, "host", host, "hint", "if you meant a path, write /"+host+where)
+		logger.Warn("route matches only one host because its path does not begin with a "+
+			"slash", "route", r.Match, "host", host, "hint", "if you meant a path, write /"+host+where)
 	}
 
 	if err := syntax.CheckPath(where); err != nil {
@@ -117,7 +119,7 @@ func (g *Gateway) newDefaultHandler(logger *slog.Logger) http.Handler {
 		if isProtectedMethod(r.Method) && r.Header.Get(idemhttp.DefaultKeyHeader) != "" {
 			warn.Do(func() {
 				logger.Warn("request with a key matches no route and is unprotected", "method", r.Method, "path", r.URL.Path,
-					"hint", "add a route to protect it, or one with key: ignored if this is intended")
+					"hint", "add a route for this request; if it needs no protection, set key: ignored on that route")
 			})
 		}
 		g.proxy.ServeHTTP(w, r)

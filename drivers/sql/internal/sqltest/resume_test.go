@@ -203,7 +203,7 @@ func TestKeyIsNotResumedByAnotherVersionOfItsFunction(t *testing.T) {
 	testenv.Must(t, err)
 	p.payments = changed
 	p.resume(t)
-	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now has key") {
+	if n := <-p.notices; n.Kind != idem.NoticeNotResumed || !strings.Contains(n.Err.Error(), "now returns a different key") {
 		t.Errorf("%+v", n)
 	}
 	if got := b.unfinished(t); len(got) != 1 {
@@ -215,7 +215,8 @@ func TestResumableChecksTheOperation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for g, want := range map[idem.Guarantee]string{
-		idem.ExactlyOnce: "leave nothing to resume", idem.AtMostOnce: "requires WithReconcile", idem.AtLeastOnce: "another function has or had this name",
+		idem.ExactlyOnce: "leave nothing to resume", idem.AtMostOnce: "requires WithReconcile",
+		idem.AtLeastOnce: "another function uses this name",
 	} {
 		op, err := idem.NewOperation("payments", b.Store, g)
 		testenv.Must(t, err)
