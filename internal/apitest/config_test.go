@@ -229,7 +229,7 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 	without, err := idem.NewRegistry(nil, mails)
 	testenv.Must(t, err)
 	for says, err := range map[string]error{
-		`it contains "mails", "orders"`:    testenv.ErrorOf(call(full, idem.Alias("letters"))),
+		`registered operations: "mails", "orders"`:    testenv.ErrorOf(call(full, idem.Alias("letters"))),
 		"has no default operation":         testenv.ErrorOf(call(without)),
 		"idem.ContextWithRegistry":         testenv.ErrorOf(call(nil)),
 		"rename one":                       testenv.ErrorOf(idem.NewRegistry(orders, build("orders", idem.WithKeySpace("o")))),
