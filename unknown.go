@@ -116,8 +116,7 @@ func (u UnknownOutcome) StepKey(purpose string, steps ...string) string {
 // unable to read it. The options don't select a record, so their scopes are ignored.
 func (u UnknownOutcome) Resolve(ctx context.Context, o Outcome, opts ...KeyOption) (bool, error) {
 	if u.op == nil {
-		return false, &Error{Reason: ErrConfig, Key: u.Key, Err: errors.New("Resolve requires an UnknownOutcome that was returned by " +
-			"Operation.Unknown")}
+		return false, &Error{Reason: ErrConfig, Key: u.Key, Err: errors.New("Resolve requires an UnknownOutcome that was returned by Operation.Unknown")}
 	}
 	t, _, err := u.op.newUnlocatedTarget(u.listed.Key.ID, opts)
 	if err != nil {

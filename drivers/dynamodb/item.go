@@ -132,8 +132,7 @@ func decodeItem(a attributes) (item, error) {
 
 	hasNoRecord := it.State == record.Free && it.Fence == 0 && it.End == 0 && len(it.Payload) == 0
 	if !hasNoRecord && !it.Valid() {
-		return item{revision: it.revision}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: an attribute required for the record's state is "+
-			"missing")
+		return item{revision: it.revision}, errs.Wrapf(driver.ErrCorrupt, "corrupt record: an attribute required for the record's state is missing")
 	}
 	return it, nil
 }

@@ -88,8 +88,8 @@ func isAlreadyAbortedError(err error) bool {
 	return errors.As(err, &answer) && answer.HasErrorCodeWithMessage(codeNoSuchTransaction, "has been aborted")
 }
 
-var errAbortedByServer = errors.New("the server aborted the transaction (check that the function ignores no command's error and finishes " +
-	"within transactionLifetimeLimitSeconds, 60 by default)")
+var errAbortedByServer = errors.New("the server aborted the transaction (check that the function ignores no command's error " +
+	"and finishes within transactionLifetimeLimitSeconds, 60 by default)")
 
 // classifyTxError adds [driver.ErrConflict] to an error in a transaction, if another run of the function may succeed. The label
 // TransientTransactionError is not enough, because timeouts and the commands after an ignored error have that label too.

@@ -21,8 +21,8 @@ var (
 	errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "the context's transaction already ended; "+
 		"wait for all calls in a transaction to return before you end it")
 	errPanicked         = errors.New("the function panicked")
-	errJoinedCallFailed = errors.New("a nested call failed, and MongoDB cannot roll back only that call (the outer function must return the " +
-		"nested call's error)")
+	errJoinedCallFailed = errors.New("a nested call failed, " +
+		"and MongoDB cannot roll back only that call (the outer function must return the nested call's error)")
 )
 
 // joinTransaction runs fn in the transaction of outer. If the call fails, so does the transaction.

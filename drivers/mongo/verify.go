@@ -65,8 +65,8 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 		}
 		f, err := c.check(ctx)
 		if isCommandForbidden(err) {
-			f = warningFinding("this client is not allowed to check " + c.subject + "; run Verify once as a user with the read and clusterMonitor " +
-				"roles, without apiStrict")
+			f = warningFinding("this client is not allowed to check " + c.subject + "; " +
+				"run Verify once as a user with the read and clusterMonitor roles, without apiStrict")
 		} else if err != nil {
 			return res, wrapError(ctx, "verify "+c.subject, err)
 		}

@@ -85,8 +85,7 @@ func parseClaimResult(a scriptReply, err error, p *driver.ClaimParams) (driver.C
 	r, ok := decodeRecord(a.bytesAt(2))
 	now, until := a.intAt(0), a.intAt(1)
 	if !ok {
-		return driver.ClaimResult{}, wrapError("claim", errs.Wrapf(driver.ErrCorrupt, "corrupt record: the claim script's reply contains no "+
-			"record"))
+		return driver.ClaimResult{}, wrapError("claim", errs.Wrapf(driver.ErrCorrupt, "corrupt record: the claim script's reply contains no record"))
 	}
 	res := r.toClaimResult(verdictToDecision(a.verdict), p)
 	res.DecidedAt = microsToTime(now)

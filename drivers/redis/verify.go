@@ -124,8 +124,8 @@ func isErrorKind(err error, k failure.Kind) bool { return failure.Redis(err) == 
 
 func (v *verification) checkNode(ctx context.Context, m node) error {
 	if m.infoErr != nil {
-		v.reportRiskf(RiskLostWrites, "the server forbids INFO (%v), so idem cannot check its version or rule out settings that make functions run "+
-			"twice; allow INFO", m.infoErr)
+		v.reportRiskf(RiskLostWrites, "the server forbids INFO (%v), "+
+			"so idem cannot check its version or rule out settings that make functions run twice; allow INFO", m.infoErr)
 		return nil //nolint:nilerr // reportRiskf has reported the error
 	}
 	if role := m.info["role"]; role != "" && role != "master" {

@@ -116,8 +116,8 @@ func (x *handlerRun) checkEmptyResponse(r *http.Request, statusBefore int) error
 		x.writeRefusal(&x.rec, r, x.misconfiguredRefusal(r, x.key, errEchoWroteNothing))
 		return errEchoWroteNothing
 	case x.routerWrapper == echoWrapper:
-		x.logger.WarnContext(x, "idemhttp: storing an empty 200 response although the handler may have "+
-			"failed", "method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
+		x.logger.WarnContext(x, "idemhttp: storing an empty 200 response although the handler may have failed",
+			"method", r.Method, "path", r.URL.Path, "error", errEchoWroteNothing)
 	}
 	return nil
 }

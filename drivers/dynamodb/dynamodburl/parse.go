@@ -29,8 +29,8 @@ func parse(u stores.URL) (location, error) {
 	case !hasSlashes || table == "" || u.Name != "":
 		return location{}, errors.New(`store URL must have the table name right after "://" and no #NAME suffix; use ` + urlFormat)
 	case strings.ContainsAny(table, ":/") || strings.HasSuffix(table, ".amazonaws.com"):
-		return location{}, errors.New("store URL must name a table, not a host or path; use " + urlFormat + ", and set AWS_ENDPOINT_URL_DYNAMODB " +
-			"for a custom endpoint")
+		return location{}, errors.New("store URL must name a table, not a host or path; " +
+			"use " + urlFormat + ", and set AWS_ENDPOINT_URL_DYNAMODB for a custom endpoint")
 	}
 
 	region, err := parseRegion(query)
@@ -44,8 +44,8 @@ func parseRegion(query string) (string, error) {
 
 	parameters, err := url.ParseQuery(query)
 	if err != nil || len(parameters) != 1 || len(parameters["region"]) != 1 {
-		return "", errors.New("store URL accepts only one parameter; use " + urlFormat + ", and put other settings in variables such as " +
-			"AWS_PROFILE and AWS_ENDPOINT_URL_DYNAMODB")
+		return "", errors.New("store URL accepts only one parameter; " +
+			"use " + urlFormat + ", and put other settings in variables such as AWS_PROFILE and AWS_ENDPOINT_URL_DYNAMODB")
 	}
 	region := parameters.Get("region")
 	if !regionPattern.MatchString(region) {

@@ -70,8 +70,8 @@ func (r Route) pattern(logger *slog.Logger) (string, error) {
 	case isSafeMethod(method) && r.Key != keyIgnored:
 		logger.Warn("route protects nothing because GET, HEAD, OPTIONS, and TRACE requests are never deduplicated", "route", r.Match)
 	case host != "" && host != "localhost" && !strings.ContainsAny(host, ".:"):
-		logger.Warn("route matches only one host because its path does not begin with a "+
-			"slash", "route", r.Match, "host", host, "hint", "if you meant a path, write /"+host+where)
+		logger.Warn("route matches only one host because its path does not begin with a slash",
+			"route", r.Match, "host", host, "hint", "if you meant a path, write /"+host+where)
 	}
 
 	if err := syntax.CheckPath(where); err != nil {

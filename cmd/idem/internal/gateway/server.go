@@ -12,8 +12,7 @@ import (
 
 // errDrainTimeout means that requests did not finish within [Config.Drain].
 var errDrainTimeout = errors.New(`shutdown cut off requests that may have taken effect; find them with "idem list --status running"; ` +
-	`once their leases expire, at-least-once requests can run again, and at-most-once requests must be settled (see "idem list --status ` +
-	`unknown")`)
+	`once their leases expire, at-least-once requests can run again, and at-most-once requests must be settled (see "idem list --status unknown")`)
 
 // Serve answers requests until ctx ends. Then it accepts no new requests, ends the event streams of
 // GET requests, waits up to c.Drain for the other running requests, and returns. It returns an

@@ -46,5 +46,4 @@ func Unfit(format string, a ...any) error {
 }
 
 // AsynchronousReplica begins the warning of a replica that can lack acknowledged writes.
-const AsynchronousReplica = "the server has an asynchronous replica, so a failover can lose recent claims and outcomes and make " +
-	"functions run twice; "
+const AsynchronousReplica = "the server has an asynchronous replica, so a failover can lose recent claims and outcomes and make functions run twice; "

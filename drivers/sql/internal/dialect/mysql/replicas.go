@@ -35,8 +35,8 @@ func semisynchronousRisks(variables map[string]string, replicas int) (warnings [
 	}
 	const day = 24 * 60 * 60 * 1000 // in ms
 	if ms, err := strconv.ParseUint(variables[prefix+"timeout"], 10, 64); err == nil && ms < day {
-		warnings = append(warnings, "with "+prefix+"timeout="+variables[prefix+"timeout"]+", the server acknowledges unreplicated writes "+
-			"after that many milliseconds, so a failover can make functions run twice; set it to 4294967295")
+		warnings = append(warnings, "with "+prefix+"timeout="+variables[prefix+"timeout"]+", "+
+			"the server acknowledges unreplicated writes after that many milliseconds, so a failover can make functions run twice; set it to 4294967295")
 	}
 	if needed, _ := strconv.Atoi(variables[prefix+count]); replicas > max(needed, 1) { // MariaDB waits for one
 		warnings = append(warnings, "commits wait for only some replicas, so promoting one that lags can make functions run twice; "+
