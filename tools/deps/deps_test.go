@@ -219,6 +219,9 @@ func eachImport(t *testing.T, folder string, f func(file, imported string)) {
 	t.Helper()
 
 	err := fs.WalkDir(os.DirFS(root), folder, func(path string, _ fs.DirEntry, err error) error {
+		if path == "bin" { // make compat unpacks earlier releases there
+			return fs.SkipDir
+		}
 		if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 			return err
 		}

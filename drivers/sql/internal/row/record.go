@@ -4,11 +4,11 @@ package row
 
 import (
 	"database/sql"
+	"fmt"
 	"math"
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
 	rules "github.com/idem-go/idem/internal/record"
 )
 
@@ -70,7 +70,7 @@ func (r *Record) Check() error {
 	default:
 		return nil
 	}
-	return errs.Wrapf(driver.ErrCorrupt, "corrupt record: %s", bad)
+	return fmt.Errorf("%w: %s", driver.ErrCorrupt, bad)
 }
 
 // RetentionStart returns the time at which the retention begins: the end of the lease, or the time at which the record was
