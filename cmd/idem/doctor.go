@@ -126,7 +126,7 @@ func showHealth(out io.Writer, h *admin.Health) {
 		t.AppendRow(table.Row{guaranteeName(f.Guarantee), answer})
 		add(f.Problem)
 		if f.Problem != "" && f.Guarantee == driver.AtLeastOnce {
-			add("If a table or index is missing or outdated, run idem migrate.")
+			add("If a table or index is missing or outdated, check that the URL names the right database and table, and then run idem migrate.")
 		}
 		for _, w := range f.Warnings {
 			add(w)

@@ -99,7 +99,7 @@ Exit statuses:
   0  success
   1  failure, such as an unresponsive store; doctor: the schema or a setting must be changed;
      probe: a repeated request ran again
-  2  invalid command line
+  2  unknown command or flag, or a command line that cannot be parsed
   3  no record found (the function may still have run), or --scope is missing
   4  nothing was changed, because you didn't confirm, or the record changed, is running, or has a known outcome;
      retry: there is no job that can run`,

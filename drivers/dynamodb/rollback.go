@@ -36,8 +36,8 @@ func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) er
 
 	err := eachParallel(tx.takeHeldItems(keep), func(h heldItem) error { return h.drop(ctx) })
 	if err != nil { // only the message is kept, because ErrUnknown would suggest a commit
-		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: could not release the key, and a duplicate call may have taken it over: "+
-			"%s", err.Error())
+		return errs.Wrapf(driver.ErrConflict, "idemdynamodb: could not release the key, and a duplicate call may have taken it over: %s",
+			err.Error())
 	}
 	return nil
 }

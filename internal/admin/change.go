@@ -75,6 +75,9 @@ func FoundNotRun() Finding { return Finding{description: "not run", action: driv
 // If the record does not allow the change, Resolve returns [ErrNotFound], [ErrChanged], [ErrRunning],
 // [ErrNotUnknown] or [ErrWrongKind].
 func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason) error {
+	if shown.Status == Running {
+		return fmt.Errorf("%w because its status is running; if its process crashed, wait for the lease to expire", ErrNotUnknown)
+	}
 	if !shown.Status.Open() {
 		return fmt.Errorf("%w because its status is %s", ErrNotUnknown, shown.Status)
 	}

@@ -143,8 +143,8 @@ func (g *Gateway) newProtectedHandler(what string, p Policy, store driver.Driver
 		const hint = "set principal to the header that identifies the caller (this changes the stored keys, " +
 			"so retries of earlier requests run again), or to none if callers may share keys"
 		if g.strict {
-			return nil, fmt.Errorf("%s: the strict setting requires a principal so that callers can't receive each other's responses; "+
-				"%s", what, hint)
+			return nil, fmt.Errorf("%s: the strict setting requires a principal so that callers can't receive each other's responses; %s",
+				what, hint)
 		}
 		logger.Warn("no principal, so callers with the same key receive each other's responses", "config", what, "hint", hint)
 	}

@@ -155,9 +155,10 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 	if protected {
 		logger = logger.With("key", run.Key())
 	}
+	mayHaveEffect := !errors.Is(err, errUpstreamUnreachable) && !isSafeMethod(r.Method)
 	if !errors.Is(err, context.Canceled) && !uploadHasStalled(r) {
 		attrs := []any{"method", r.Method, "path", r.URL.Path, "error", err}
-		if !errors.Is(err, errUpstreamUnreachable) && !isSafeMethod(r.Method) {
+		if mayHaveEffect {
 			attrs = append(attrs, "hint", "the request may have taken effect")
 		}
 		logger.WarnContext(r.Context(), "no response from upstream", attrs...)
@@ -175,8 +176,12 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 	if errors.Is(err, errUpstreamTimeout) {
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
+	problem := idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not respond", Status: status, Code: code}
+	if mayHaveEffect {
+		problem.Detail = "the request may have taken effect, so don't resend it with a new idempotency key"
+	}
 	w.Header().Set("Cache-Control", "no-store")
-	g.writeProblem(w, r, idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not respond", Status: status, Code: code})
+	g.writeProblem(w, r, problem)
 }
 
 // problemTypePrefix is the beginning of the type of each problem.

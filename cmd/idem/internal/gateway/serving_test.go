@@ -349,6 +349,27 @@ func TestFirstResponseHasTheKeyAfterAnInformationalOne(t *testing.T) {
 	}
 }
 
+func TestClientIsWarnedOnlyIfAnUnansweredRequestMayHaveTakenEffect(t *testing.T) {
+	t.Parallel()
+	crashes := listen(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	for _, c := range []struct {
+		upstream, request string
+		warned            bool
+	}{
+		{crashes, "POST /pay", true},
+		{crashes, "GET /pay", false},
+		{"http://" + testenv.Nobody, "POST /pay", false},
+	} {
+		g, err := configured("policy: {guarantee: at-most-once}", c.upstream, stores.Memory(t), new(testenv.Log))
+		testenv.Must(t, err)
+
+		w := send(g, c.request, "", "Idempotency-Key: pay-42")
+		if w.Code != http.StatusBadGateway || strings.Contains(w.Body.String(), "may have taken effect") != c.warned {
+			t.Errorf("%+v: got %d with %s, want 502", c, w.Code, w.Body)
+		}
+	}
+}
+
 func TestLogNamesTheKeyOfARequestThatTheServiceHasNotAnswered(t *testing.T) {
 	t.Parallel()
 	dies := listen(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
