@@ -60,7 +60,7 @@ func (s *suite) newOperation(d driver.Driver, g idem.Guarantee, opts ...idem.Ope
 	logger := slog.New(slog.NewTextHandler(logWriter{s.recorder}, nil))
 	op, err := idem.NewOperation("conformance", d, g, append(opts, idem.WithLogger(logger))...)
 	if err != nil {
-		s.Fatalf("idem.NewOperation: %v", err)
+		s.Fatalf("failed to create the operation: %v", err)
 	}
 	return op
 }

@@ -47,8 +47,8 @@ func (x *handlerRun) reportedErrPreventsStoring() bool {
 }
 
 var (
-	errCannotRerunHandler = errors.New("idemhttp: transaction was rolled back, and the handler cannot be rerun without a key or under this " +
-		"router")
+	errCannotRerunHandler = errors.New("idemhttp: transaction was rolled back, and the handler cannot be rerun " +
+		"because the request has no key, the router doesn't allow it, or DoNotRepeat was called")
 	errRecorderBypassed = errors.New("handler's response bypassed the middleware, so the request is not protected; " +
 		"use the adapter for your router, such as idemgin")
 	errEchoWroteNothing        = errors.New("handler wrote no response, and echo.WrapMiddleware hides whether it failed; use idemecho4 or idemecho5")

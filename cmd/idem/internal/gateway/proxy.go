@@ -177,8 +177,11 @@ func (g *Gateway) handleUpstreamError(w http.ResponseWriter, r *http.Request, er
 		status, code = http.StatusGatewayTimeout, "upstream_timeout"
 	}
 	problem := idemhttp.Problem{Type: problemTypePrefix + code, Title: "The service did not respond", Status: status, Code: code}
-	if mayHaveEffect {
+	switch {
+	case mayHaveEffect && protected:
 		problem.Detail = "the request may have taken effect, so don't resend it with a new idempotency key"
+	case mayHaveEffect:
+		problem.Detail = "the request may have taken effect, and it isn't deduplicated, so resending it can repeat the effect"
 	}
 	w.Header().Set("Cache-Control", "no-store")
 	g.writeProblem(w, r, problem)

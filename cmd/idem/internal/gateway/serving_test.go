@@ -370,6 +370,16 @@ func TestClientIsWarnedOnlyIfAnUnansweredRequestMayHaveTakenEffect(t *testing.T)
 	}
 }
 
+func TestClientOfAnUnprotectedRouteIsNotToldThatItsKeyMakesARetrySafe(t *testing.T) {
+	t.Parallel()
+	crashes := listen(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
+	g, err := configured(`routes: [{match: "POST /pay"}]`, crashes, stores.Memory(t), new(testenv.Log))
+	testenv.Must(t, err)
+
+	wantBody(t, send(g, "POST /pay", "", "Idempotency-Key: pay-42"), "don't resend it with a new idempotency key")
+	wantBody(t, send(g, "POST /refund", "", "Idempotency-Key: refund-42"), "resending it can repeat the effect")
+}
+
 func TestLogNamesTheKeyOfARequestThatTheServiceHasNotAnswered(t *testing.T) {
 	t.Parallel()
 	dies := listen(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
