@@ -67,7 +67,7 @@ func TestResultIsDecodedUnchangedOrItsTypeIsRefused(t *testing.T) {
 			value := reflect.New(typ)
 			g.fill(value.Elem(), 3)
 			format := outcome.Format{MaxResult: math.MaxInt}
-			stored, whole, err := format.Result(driver.Key{}, c, known, value.Interface())
+			stored, whole, err := format.Result(driver.Key{}, known, value.Interface())
 			if err != nil || !whole {
 				t.Fatalf("%v: %+v: %v", typ, value, err)
 			}
