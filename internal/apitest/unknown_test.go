@@ -358,3 +358,39 @@ func TestUnknownListsAHeldCallButNotItsSteps(t *testing.T) {
 		t.Errorf("got %+v, want the key k", u)
 	}
 }
+
+func TestOutcomeUnderAFormerNameIsKeptAsLongAsItsFunctionExpects(t *testing.T) {
+	t.Parallel()
+	const short, long = 24 * time.Hour, 90 * 24 * time.Hour
+	renamed := idem.WithFormerKey(func(key string, _ []string) (string, []string) { return key, []string{"send money"} })
+	for name, c := range map[string]struct {
+		outcome  idem.Outcome
+		opts     []idem.WrapOption
+		wantKept bool
+	}{
+		"a result":           {idem.Succeeded("py_1"), []idem.WrapOption{renamed, idem.WithRetention(long)}, true},
+		"a failure":          {idem.Failed(errors.New("declined")), []idem.WrapOption{renamed, idem.WithFailureRetention(long)}, true},
+		"a shorter function": {idem.Succeeded("py_1"), []idem.WrapOption{renamed, idem.WithRetention(time.Hour)}, false},
+		"no former name":     {idem.Succeeded("py_1"), []idem.WrapOption{idem.WithRetention(long)}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				op := stores.Operation(t, "payouts", stores.Memory(t), idem.AtMostOnce, idem.WithRetention(short), idem.WithFailureRetention(short))
+				_, _ = timeOutWithStepKey(t.Context(), op, "po-1", "send money")
+				pay := func(context.Context, string) (string, error) { return "py_2", nil }
+				testenv.Must(t, testenv.ErrorOf(idem.Wrap(op, "pay out", idem.KeyOf(strings.Clone), pay, c.opts...)))
+				wantResolved(t, onlyUnknown(t, op), c.outcome, true)
+
+				wantRecord := func(after time.Duration, want bool) {
+					time.Sleep(after)
+					if _, found, err := op.Inspect(t.Context(), "po-1", idem.WithScope("send money")); found != want || err != nil {
+						t.Errorf("after another %v: got %t, %v, want %t", after, found, err, want)
+					}
+				}
+				wantRecord(short-time.Minute, true)
+				wantRecord(long-short, c.wantKept)
+			})
+		})
+	}
+}
