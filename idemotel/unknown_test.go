@@ -123,6 +123,9 @@ func TestFailedOrOverdueCountIsNotReportedAsZero(t *testing.T) {
 				if !strings.Contains(log.String(), "counting unknown outcomes failed") {
 					t.Errorf("got the log %q, want the failure", log.String())
 				}
+				if strings.Contains(log.String(), "the call was not completed") {
+					t.Errorf("got the log %q, want no mention of a call", log.String())
+				}
 			})
 		})
 	}

@@ -205,3 +205,34 @@ func TestGatewayRefusesToCountTooOften(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyListSaysWhatMayBeWrong(t *testing.T) {
+	t.Parallel()
+	address := newFile(t)
+	op := operation(t, open(t, address), "payouts", idem.AtMostOnce)
+	wantNote := func(note string, flags ...string) {
+		t.Helper()
+		for _, format := range []string{"--json=false", "--json"} {
+			r := command(t, append([]string{"list", "--store", address, format}, flags...)...)
+			if r.status != exitDone || !strings.Contains(r.stderr, note) {
+				t.Errorf("%s %q: got %+v, want success and %q", format, flags, r, note)
+			}
+		}
+	}
+	wantNote("no records at all")
+	wantNote("no records at all", "--operation", "payouts", "--status", "unknown")
+
+	attempt(t, op, "po-1", nil)
+	wantNote("Check the spelling", "--operation", "payuots")
+	if r := command(t, "list", "--store", address, "--status", "unknown"); r.stderr != "No matching records.\n" {
+		t.Errorf("got %+v, want only that nothing matches", r)
+	}
+}
+
+func TestResolveRequiresExactlyOneOutcome(t *testing.T) {
+	t.Parallel()
+	address := newFile(t)
+	wantChange(t, address, exitUsage, "no outcome specified", "resolve", "k")
+	wantChange(t, address, exitUsage, "--failed and --not-run specify different outcomes", "resolve", "k", "--not-run", "--failed", "no")
+	wantChange(t, address, exitUsage, "both specify the body", "resolve", "k", "--http-status", "200", "--http-body", "a", "--http-body-file", "b")
+}
