@@ -2,7 +2,8 @@
 // or unknown, and resolve unknown outcomes. It works with the records of every program that uses
 // the store.
 //
-// Mount it behind your own login, at any path that ends with a slash:
+// It has no authentication of its own, so mount it behind your login, at any path that ends with a
+// slash:
 //
 //	pages, err := console.New(store)
 //	mux.Handle("/idem/", login(pages))

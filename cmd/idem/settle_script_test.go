@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/idem-go/idem/internal/testenv"
 )
+
+const settleScript = "../../examples/settle/settle.py"
 
 // gatewayIncident is a gateway whose service dropped its connections an hour ago, and an operator who follows the guide.
 type gatewayIncident struct {
@@ -51,20 +54,27 @@ func newGatewayIncident(t *testing.T, principal string, requests ...tenantReques
 	in.gateway = start(t, "--upstream", service.URL, "--guarantee", "at-most-once", "--principal", principal)
 	in.lose(t, requests...)
 
-	db, err := sqlx.Open("sqlite", strings.TrimPrefix(in.gateway.store(), "sqlite:"))
-	testenv.Must(t, err)
-	_, err = db.ExecContext(t.Context(), "UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1", time.Hour.Microseconds())
-	testenv.Must(t, err)
-	testenv.Must(t, db.Close())
+	in.letAnHourPass(t)
 
 	guide := section(t, settleGuide, "Settle many keys behind the gateway")
 	in.shell = newOperatorShell(t, in.gateway.store())
-	in.shell.save(t, "settle.py", codeBlock(t, guide, "python"))
+	script, err := os.ReadFile(settleScript)
+	testenv.Must(t, err)
+	in.shell.save(t, "settle.py", strings.Replace(string(script), "PAGE_SIZE = 10_000", "PAGE_SIZE = 1", 1))
 	in.export = codeBlock(t, guide, "json")
 	in.command = strings.NewReplacer("\n", "",
 		"2026-12-17T00:00Z", time.Now().Add(-24*time.Hour).Format(time.RFC3339), "2026-12-18T09:00Z", time.Now().Format(time.RFC3339),
 	).Replace(codeBlock(t, guide, "sh"))
 	return in
+}
+
+func (in *gatewayIncident) letAnHourPass(t *testing.T) {
+	t.Helper()
+	db, err := sqlx.Open("sqlite", strings.TrimPrefix(in.gateway.store(), "sqlite:"))
+	testenv.Must(t, err)
+	_, err = db.ExecContext(t.Context(), "UPDATE idem_records SET claimed_at = claimed_at - ?1, ended_at = ended_at - ?1", time.Hour.Microseconds())
+	testenv.Must(t, err)
+	testenv.Must(t, db.Close())
 }
 
 func (in *gatewayIncident) send(t *testing.T, request tenantRequest) string {
@@ -187,4 +197,56 @@ func TestSettleScriptRefusesAnExportThatMatchesNothing(t *testing.T) {
 
 	in.settle(t, other, "--apply --allow-no-match", 0, "not run")
 	in.wantRetries(t, map[tenantRequest]string{missingPayout: "200 ran"})
+}
+
+// paidRow returns the export's row for a request that was paid.
+func paidRow(r tenantRequest) string {
+	return fmt.Sprintf(`{"tenant": %q, "key": %q, "status": 201, "body": "paid"}`+"\n", r.tenant, r.key)
+}
+
+func TestSettleScriptChangesNothingIfTheExportLacksARequestThatSucceeded(t *testing.T) {
+	t.Parallel()
+	in := newGatewayIncident(t, "X-Tenant", acmePayout, missingPayout, globexPayout)
+
+	// The script reads pages of 500 records here, so these requests span two.
+	var succeeded []string
+	for n := range 510 {
+		request := tenantRequest{"/payouts", "acme", fmt.Sprintf("ok-%03d", n)}
+		in.send(t, request)
+		succeeded = append(succeeded, paidRow(request))
+	}
+	in.letAnHourPass(t)
+
+	in.settle(t, in.export+strings.Join(succeeded[:509], ""), "--apply --allow-no-match", 1, "lacks 1 of the requests that succeeded")
+	in.wantRetries(t, map[tenantRequest]string{acmePayout: "unknown", missingPayout: "unknown"})
+
+	in.settle(t, in.export+strings.Join(succeeded, ""), "--apply", 0, "not run")
+	in.wantRetries(t, map[tenantRequest]string{acmePayout: `201 {"payment": "py_1"}`, missingPayout: "200 ran"})
+}
+
+func TestSettleScriptLeavesRequestsBeyondEitherEndOfTheExport(t *testing.T) {
+	t.Parallel()
+	requests := []tenantRequest{{"/payouts", "acme", "first"}, {"/payouts", "acme", "second"}, {"/payouts", "acme", "third"}}
+	in := newGatewayIncident(t, "X-Tenant", requests...)
+	in.settle(t, paidRow(requests[1]), "--apply", 1, "may be cut off")
+	in.wantRetries(t, map[tenantRequest]string{requests[0]: "unknown", requests[1]: "201 paid", requests[2]: "unknown"})
+}
+
+func TestSettleScriptMatchesARouteWithAnIDInItsPath(t *testing.T) {
+	t.Parallel()
+	paid := tenantRequest{"/accounts/1/payouts", "acme", "shared"}
+	sameKey := tenantRequest{"/accounts/2/payouts", "acme", "shared"}
+	deeper := tenantRequest{"/accounts/1/cards/3/payouts", "acme", "deeper"}
+	last := tenantRequest{"/accounts/3/payouts", "acme", "last"}
+	in := newGatewayIncident(t, "X-Tenant", paid, sameKey, deeper, last)
+	in.settle(t, paidRow(last), "--apply", 1, "{id}")
+
+	in.command = strings.Replace(in.command, "POST /payouts", "POST /accounts/{id}/payouts", 1)
+	in.settle(t, paidRow(paid)+paidRow(last), "--apply", 1, `add "path"`)
+	in.wantRetries(t, map[tenantRequest]string{paid: "unknown", sameKey: "unknown", last: "201 paid"})
+
+	withPath := func(r tenantRequest) string { return fmt.Sprintf(`{"path": %q, `, r.path) + paidRow(r)[1:] }
+	in.settle(t, withPath(paid)+paidRow(last), "--apply", 1, "line 2")
+	in.settle(t, withPath(paid)+withPath(last), "--apply", 1, "on another route")
+	in.wantRetries(t, map[tenantRequest]string{paid: "201 paid", sameKey: "200 ran", deeper: "unknown"})
 }

@@ -54,8 +54,11 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	testenv.Must(t, err)
 	p.endLeases()
 	p.restart()
+	if a := p.post("/slow", "pay-42", `{"amount":500}`); a.status != http.StatusConflict || !strings.Contains(a.body, "outcome_unknown") {
+		t.Fatalf("the retry got %+v, want an unknown outcome", a)
+	}
 	guide := section(t, settleGuide, "Record the outcome with the command")
-	runTranscripts(t, guide, storeEnvVar+"="+p.store(), "PAYMENTS="+p.url+"/slow", "ADMIN="+p.admin)
+	runTranscripts(t, guide, storeEnvVar+"="+p.store(), "PAYMENTS="+p.url+"/slow")
 	if n := arrived(t, service, "/slow"); n != "1" {
 		t.Errorf("the service got the payment %s times, want once", n)
 	}

@@ -3,12 +3,14 @@
 //
 //	go run ./examples/settle
 //
-// Copy settle.go into your own program. See docs/how-to/settle-an-unknown-outcome.md.
+// Copy settle.go into your own program, and adapt the block at its top. Behind the gateway, use
+// settle.py instead. See docs/how-to/settle-an-unknown-outcome.md.
 package main
 
 import (
 	"context"
 	"log"
+	"strings"
 
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
@@ -42,6 +44,10 @@ func run(ctx context.Context) (map[string]int, error) {
 		}
 	}
 
+	export, err := ReadExport(strings.NewReader(bank.exportCSV())) // yours would read a file from os.Open
+	if err != nil {
+		return nil, err
+	}
 	settler := Settler{Payouts: s.payouts, CreatedAt: rows.createdAt, UpdateRow: rows.updateRow, Apply: true}
-	return settler.Settle(ctx, bank.export())
+	return settler.Settle(ctx, export)
 }

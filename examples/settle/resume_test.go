@@ -106,7 +106,7 @@ func TestResumeFinishesASagaOnceItsPaymentIsSettled(t *testing.T) {
 	}
 }
 
-// runSaga is the guide's saga, in which only the payment is AtMostOnce.
+// runSaga is a saga in which only the payment is AtMostOnce.
 func runSaga(ctx context.Context, payments *idem.Operation, bank *provider, markAsPaid func()) (string, error) {
 	if _, err := idem.Step(ctx, "reserve", func(context.Context) (string, error) { return "reserved", nil }); err != nil {
 		return "", err

@@ -2,9 +2,10 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
-	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -63,7 +64,7 @@ func (t *table) save(p Payment) {
 }
 
 func (t *table) createdAt(_ context.Context, u idem.UnknownOutcome) (time.Time, error) {
-	stored, _ := t.creationTimes.Load(u.StepKey(payoutPurpose))
+	stored, _ := t.creationTimes.Load(referenceOf(u))
 	createdAt, _ := stored.(time.Time)
 	return createdAt, nil
 }
@@ -90,6 +91,7 @@ type provider struct {
 	mu       sync.Mutex
 	outage   outage
 	payments []Payment
+	times    []time.Time // when each payment was received
 }
 
 func (p *provider) setOutage(o outage) {
@@ -110,16 +112,21 @@ func (p *provider) pay(reference string, cents int) (Payment, error) {
 		payment.Status = statusDeclined
 	}
 	p.payments = append(p.payments, payment)
+	p.times = append(p.times, time.Now())
 	if p.outage == losesResponses {
 		return Payment{}, context.DeadlineExceeded
 	}
 	return payment, nil
 }
 
-// export returns the payments of the last day.
-func (p *provider) export() Export {
+// exportCSV returns the file that an operator would download from the provider.
+func (p *provider) exportCSV() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now := time.Now()
-	return Export{From: now.Add(-24 * time.Hour), Until: now, Payments: slices.Clone(p.payments)}
+	var file strings.Builder
+	file.WriteString("reference,id,status,received_at\n")
+	for i, payment := range p.payments {
+		fmt.Fprintf(&file, "%s,%s,%s,%s\n", payment.Reference, payment.ID, payment.Status, p.times[i].UTC().Format(time.RFC3339Nano))
+	}
+	return file.String()
 }

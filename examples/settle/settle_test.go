@@ -7,7 +7,7 @@ import (
 	"io"
 	"log"
 	"maps"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,6 +40,14 @@ type incident struct {
 }
 
 const payoutsPerResult = 4
+
+// export returns the payments of the last day, as if the provider had also received others at both ends of it.
+func (p *provider) export() Export {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	return Export{From: now.Add(-24 * time.Hour), Until: now, Payments: slices.Clone(p.payments)}
+}
 
 // duringIncident runs the test on a simulated clock.
 func duringIncident(t *testing.T, test func(t *testing.T, in *incident)) {
@@ -333,7 +341,7 @@ func TestOtherFunctionsOfTheOperationAreSkipped(t *testing.T) {
 		_ = idem.Do(t.Context(), "po-0", timeOut, idem.On(in.payouts))
 		time.Sleep(time.Hour)
 		want := maps.Clone(allSettled)
-		want["LEFT: it isn't a payout"] = 2
+		want["LEFT: its first scope isn't payoutFunc"] = 2
 		wantCounts(t, in.settler(t), in.bank.export(), want)
 	})
 }
@@ -346,13 +354,17 @@ func TestProgramSettlesWhatWasPaid(t *testing.T) {
 	}
 }
 
-func TestGuideShowsTheSettler(t *testing.T) {
+func TestNothingIsRecordedIfTheOperationDoesNotRecognizeTheDecline(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/settle-an-unknown-outcome.md")
-	testenv.Must(t, err)
-	source, err := os.ReadFile("settle.go")
-	testenv.Must(t, err)
-	if !strings.Contains(string(guide), "```go\n"+string(source)+"```\n") {
-		t.Error("docs/how-to/settle-an-unknown-outcome.md shows other code than settle.go")
-	}
+	duringIncident(t, func(t *testing.T, in *incident) {
+		t.Helper()
+		s := in.settler(t)
+		var err error
+		s.Payouts, err = idem.New("payouts", in.store, idem.AtMostOnce, quiet, idem.ReplayableSentinel("declined", errors.New("declined")))
+		testenv.Must(t, err)
+		if _, err := s.Settle(t.Context(), in.bank.export()); err == nil || !strings.Contains(err.Error(), "set ErrDeclined") {
+			t.Errorf("got %v, want a refusal that names ErrDeclined", err)
+		}
+		wantCounts(t, in.settler(t), in.bank.export(), allSettled)
+	})
 }

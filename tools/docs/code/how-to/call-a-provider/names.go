@@ -28,11 +28,18 @@ var (
 	ctx   context.Context
 	order Order
 	bank  struct {
-		Charge func(ctx context.Context, key string, order Order) (string, error)
+		Charge         func(ctx context.Context, key string, order Order) (string, error)
+		WhatHappenedTo func(context.Context, string) (idem.Outcome, error)
 	}
 	ErrDeclined, ErrInvalidCard, errNotSent error
 
 	provider struct {
 		Charge func(ctx context.Context, key string, cents int) (string, error)
 	}
+)
+
+var (
+	reconcile, delay idem.Option
+	key              idem.KeyFunc[Order]
+	payOut           func(context.Context, Order) (string, error)
 )

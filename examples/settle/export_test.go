@@ -1,0 +1,108 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// longIncident is like duringIncident, but its payouts are minutes apart, and the provider received others before and after it.
+func longIncident(t *testing.T, test func(t *testing.T, in *incident)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		in := &incident{store: stores.Memory(t), bank: new(provider), rows: new(table)}
+		in.service = in.newProcess(t, in.store)
+		testenv.Must(t, testenv.ErrorOf(in.payOut(t.Context(), Payout{"acme", "before", 500})))
+		for _, key := range []string{"po-1", "po-2", "po-3"} {
+			time.Sleep(2 * maxInFlight)
+			in.timeOut(t, Payout{"acme", key, 500}, losesResponses)
+			in.timeOut(t, Payout{"globex", key, maxCents + 1}, losesResponses)
+			in.timeOut(t, Payout{"initech", key, 500}, losesRequests)
+		}
+		time.Sleep(time.Hour)
+		testenv.Must(t, testenv.ErrorOf(in.payOut(t.Context(), Payout{"acme", "after", 500})))
+		test(t, in)
+	})
+}
+
+// rearrange returns the CSV file with its rows in the opposite order, or with the ID as the last column.
+func rearrange(file string, newestFirst, idLast bool) string {
+	lines := strings.Split(strings.TrimSpace(file), "\n")
+	if newestFirst {
+		slices.Reverse(lines[1:])
+	}
+	if idLast {
+		for i, line := range lines {
+			cells := strings.Split(line, ",")
+			cells[1], cells[3] = cells[3], cells[1]
+			lines[i] = strings.Join(cells, ",")
+		}
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+func TestExportThatIsCutOffAtAnyByteSettlesNothingWrongly(t *testing.T) {
+	t.Parallel()
+	for _, layout := range []struct{ newestFirst, idLast bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		longIncident(t, func(t *testing.T, in *incident) {
+			t.Helper()
+			file := rearrange(in.bank.exportCSV(), layout.newestFirst, layout.idLast)
+			s := in.settler(t)
+			s.AllowNoMatch = true // the period alone must keep the payouts safe
+
+			// Settling is final, so a mistake at any length is still there after the complete file.
+			for length := range len(file) + 1 {
+				export, err := ReadExport(strings.NewReader(file[:length]))
+				if err == nil {
+					_, err = s.Settle(t.Context(), export)
+				}
+				if length == len(file) {
+					testenv.Must(t, err)
+				}
+			}
+			in.wantAllSettled(t)
+		})
+	}
+}
+
+const (
+	exportHeader = "reference,id,status,received_at\n"
+	earlierRow   = "ref-1,py_1,paid,2026-12-17T01:00:00Z\n"
+	laterRow     = "ref-2,,declined,2026-12-17T04:00:00+02:00\n"
+)
+
+func TestExportFromASpreadsheetIsRead(t *testing.T) {
+	t.Parallel()
+	file := "\ufeffNote,Reference, ID ,Status,Received_At\r\n" + "a," + earlierRow + ",,,,\r\n \r\n" + `"b, c", ` + strings.TrimSpace(laterRow)
+	want := []Payment{{"ref-1", "py_1", statusPaid}, {"ref-2", "", statusDeclined}}
+	for _, separator := range []string{",", ";", "\t"} {
+		export, err := ReadExport(strings.NewReader(strings.ReplaceAll(file, ",", separator)))
+		testenv.Must(t, err)
+		if !slices.Equal(export.Payments, want) || export.Until.Sub(export.From) != time.Hour {
+			t.Errorf("%q: got %+v, want %+v within an hour", separator, export, want)
+		}
+	}
+}
+
+func TestDoubtfulExportIsRefused(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]string{
+		"":           "header",
+		exportHeader: "no rows",
+		exportHeader + earlierRow + laterRow + earlierRow:   "isn't sorted",
+		exportHeader + "ref-1,py_1,paid,2026-12-17 01:00\n": "line 2",
+		exportHeader + "ref-1,,paid,2026-12-17T01:00:00Z\n": "empty or damaged",
+		exportHeader + earlierRow + "ref-2,py":              "cut off",
+		"id," + exportHeader + "7," + earlierRow:            `named "id"`,
+		"Payouts\n" + exportHeader + earlierRow:             "without a title",
+	} {
+		if _, err := ReadExport(strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want an error with %q", file, err, want)
+		}
+	}
+}
