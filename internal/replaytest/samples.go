@@ -103,6 +103,8 @@ func results() []Case {
 	}
 }
 
+const declineCode = "funds"
+
 var (
 	errFrozen = errors.New("the account is frozen")
 	errIssuer = errors.New("the issuer said no")
@@ -162,9 +164,9 @@ type detailedError struct{ Details map[string]any }
 func (*detailedError) Error() string { return "declined" }
 
 func failures() []Case {
-	decline := &declineError{"funds", []int64{500, 2000}}
+	decline := &declineError{declineCode, []int64{500, 2000}}
 	problems := map[string]string{}
-	for _, field := range strings.Fields("a b c d e f g h i j") {
+	for field := range strings.FieldsSeq("a b c d e f g h i j") {
 		problems[field] = "is missing"
 	}
 
@@ -186,14 +188,14 @@ func failures() []Case {
 		TypedFailure("error number", statusError(402), func(e statusError) any { return e }),
 		TypedFailure("error that prints a time", &retryError{time.Now()}, func(e *retryError) any { return e.At.UnixNano() }),
 		TypedFailure("error that prints a map", validationError{problems}, func(e validationError) any { return e.Problems }),
-		TypedFailure("error with a cause", &silentCauseError{"funds", errIssuer}, func(e *silentCauseError) any { return e.Code }),
-		TypedFailure("error that prints its cause", &printedCauseError{"funds", errIssuer}, func(e *printedCauseError) any { return e.Code }).fragile(),
+		TypedFailure("error with a cause", &silentCauseError{declineCode, errIssuer}, func(e *silentCauseError) any { return e.Code }),
+		TypedFailure("error that prints its cause", &printedCauseError{declineCode, errIssuer}, func(e *printedCauseError) any { return e.Code }).fragile(),
 		TypedFailure("error with an unexported field", &hiddenStatusError{"no funds", 402}, func(e *hiddenStatusError) any { return *e }).fragile(),
 		TypedFailure("error with dynamic details", &detailedError{map[string]any{"short": 42}}, func(e *detailedError) any {
 			return fmt.Sprintf("%T", e.Details["short"])
 		}).fragile(),
 
-		TypedFailure("cause of an error", &silentCauseError{"funds", errIssuer}, func(e *silentCauseError) any { return e.cause != nil }).
+		TypedFailure("cause of an error", &silentCauseError{declineCode, errIssuer}, func(e *silentCauseError) any { return e.cause != nil }).
 			documentedIn(manualPage, "Its cause isn't stored"),
 		marked.documentedIn(manualPage, "Isn't registered"),
 		valueBesideFailure.documentedIn(manualPage, "Is returned along with a value"),
