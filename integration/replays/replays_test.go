@@ -3,7 +3,6 @@ package replays_test
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
 	"testing"
 
@@ -67,7 +66,7 @@ func TestEveryReceiverSeesWhatTheFirstCallerSaw(t *testing.T) {
 
 	amount := decimal.New(999, -2)
 	libraryTypes := []replaytest.Case{
-		replaytest.Result("decimal", invoice{amount}, func(i invoice) string { return fmt.Sprint(i.Total) }),
+		replaytest.Result("decimal", invoice{amount}, func(i invoice) string { return i.Total.String() }),
 		replaytest.TypedFailure("error with a decimal", &limitError{amount}, func(e *limitError) any { return e.Limit.String() }),
 		replaytest.TypedFailure("PgError", &pgconn.PgError{Code: "23514", ConstraintName: "balance"}, func(e *pgconn.PgError) any { return *e }),
 	}
