@@ -42,9 +42,11 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 		seen[k] = true
 	}
 	each := func(f func(i int, p driver.ClaimParams)) {
+		// The callers are only there for speed. In a bubble, they would make each run different, and with a single
+		// writer, they would starve each other of the write lock until one of them gets ErrBusy.
 		callers := 16
-		if s.h.Bubble {
-			callers = 1 // so that all runs in a bubble are the same
+		if s.h.Bubble || s.caps.SingleWriter {
+			callers = 1
 		}
 		s.runConcurrently(callers, func(caller int) {
 			for i := caller; i < len(keys); i += callers {
