@@ -20,7 +20,7 @@ services:
       retries: 60
 
   mysql:
-    image: mysql:8.4.5
+    image: mysql:${IDEM_MYSQL_VERSION:-8.4.5}
     command: ["--max-connections=400", "--mysqlx=OFF"]
     environment:
       MYSQL_ALLOW_EMPTY_PASSWORD: "yes"

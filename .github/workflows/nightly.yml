@@ -32,6 +32,30 @@ jobs:
       - run: scripts/install-programs
       - run: make test-all PARTS=${{ matrix.part }}
 
+  # The other jobs get the newest MySQL, from Debian unstable.
+  older-mysql:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        version: ["8.0.19", "8.4.2"]
+    container:
+      image: golang:1.26-bookworm
+      options: --init --shm-size=6g
+    env:
+      IDEM_MYSQL_VERSION: ${{ matrix.version }}
+      IDEM_TEST_MORE: "1"
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: scripts/install-programs
+      - run: scripts/services run mysql -- go test -count=1 -parallel=16 -timeout=45m ./drivers/sql/...
+
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -79,12 +79,15 @@ func SkipUnlessMore(tb testing.TB, why string) {
 	}
 }
 
-// UseMemory makes the tests of a package keep their temporary files in memory, if the system has /dev/shm. Call it in
+// UseMemory makes the tests of a package keep their temporary files in memory, if /dev/shm has room for them. Call it in
 // TestMain of packages that use SQLite: waiting for commits to reach a disk can make a test a hundred times slower.
 func UseMemory() {
 	const memory = "/dev/shm"
 
-	if os.Getenv("TMPDIR") != "" {
+	// By default, Docker gives a container only 64 MiB, which the tests would fill.
+	const needed = 1 << 30
+
+	if os.Getenv("TMPDIR") != "" || freeBytes(memory) < needed {
 		return
 	}
 

@@ -21,9 +21,14 @@ given_url() { # NAME
   echo "${!variable:-}"
 }
 
+# What the user has to do before the servers can run in Docker. `up` sets it if it can't use Docker.
+docker_remedy=
+
 # cannot NAME REASON: ends the start of this server, and says what to do instead.
 cannot() {
-  die "$1 cannot be started: $2. You can also set $(variable_of "$1") to your own server, for example to $("$1_url" PORT)"
+  local with_docker=
+  if [ -n "$docker_remedy" ] && [ -n "$(composed "$1")" ]; then with_docker=" To run it in a container, $docker_remedy."; fi
+  die "$1 cannot be started: $2.$with_docker You can also set $(variable_of "$1") to your own server, for example to $("$1_url" PORT)"
 }
 
 is_root() { [ "$(id -u)" = 0 ]; }

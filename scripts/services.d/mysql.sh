@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # MySQL of Oracle, version 8.4 or newer. Of all releases of Debian, only unstable has it, and Ubuntu's version may be
 # too old. Then the packages of Debian unstable are unpacked, and run with their own loader and libraries.
+#
+# IDEM_MYSQL_VERSION=8.4.2 selects a version from conda-forge instead, which may be older, or a tag of the Docker image.
 
 # shellcheck disable=SC2034 # read through signal_of
 mysql_signal=TERM
@@ -9,6 +11,10 @@ mysql_url() { mysql_family_url "$1"; }
 
 # Sets mysql_server and mysql_client, the commands that run the server and the client.
 mysql_install() {
+  if [ -n "${IDEM_MYSQL_VERSION:-}" ]; then
+    mysql_use_conda_forge "$IDEM_MYSQL_VERSION"
+    return
+  fi
   PATH=$PATH:/usr/sbin
   mysql_server=(mysqld) mysql_client=(mysql)
   if mysql_recent_enough; then return 0; fi
@@ -21,6 +27,13 @@ mysql_recent_enough() {
   local version
   version=$(mysqld --version 2>/dev/null) && [[ $version != *MariaDB* ]] || return 1
   [[ $version =~ Ver\ ([0-9]+)\.([0-9]+) ]] && ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] >= 804))
+}
+
+mysql_use_conda_forge() { # VERSION
+  command -v micromamba >/dev/null || cannot mysql "install micromamba, which gets version $1 from conda-forge"
+  conda_forge mysql mysql "$1"
+  mysql_server=("$programs/mysql-$1/bin/mysqld" --no-defaults)
+  mysql_client=("$programs/mysql-$1/bin/mysql")
 }
 
 mysql_use_unpacked() { # the unpacked usr folder

@@ -46,11 +46,12 @@ postgres_start() { # DIR PORT
 }
 
 # PostgreSQL refuses to start while a process with the number in its pid file runs. After a kill and a restart of the
-# machine, that can be any process.
+# machine, that can be any process. In a container without an init process, it can be the killed server's zombie.
 postgres_forget_pid() {
   local pid
   read -r pid 2>/dev/null <"$1" || return 0
-  [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = postgres ] || rm -f "$1"
+  if start_time "$pid" >/dev/null && [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = postgres ]; then return 0; fi
+  rm -f "$1"
 }
 
 postgres_ready() { # DIR PORT

@@ -10,6 +10,8 @@
 
 server_up() { # NAME
   local name=$1 dir=$state/$1 began=$SECONDS
+  # process.sh needs setsid and /proc.
+  [ "$(uname -s)" = Linux ] || cannot "$name" "outside a container, this script can run it only on Linux"
   mkdir -p "$dir"
   give "$dir"
   "${name}_install"
