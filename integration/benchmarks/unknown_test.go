@@ -74,7 +74,7 @@ func countOnSQLite(b *testing.B, records int) {
 	db.MustExec(fmt.Sprintf(`
 		WITH RECURSIVE numbers(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < %[2]d)
 		INSERT INTO idem_records (id, %[1]s) SELECT CAST(lower(hex(randomblob(18))) AS BLOB), %[1]s
-		FROM (SELECT * FROM idem_records WHERE state = 2 LIMIT 1), numbers`, columns, records))
+		FROM (SELECT %[1]s FROM idem_records WHERE state = 2 LIMIT 1), numbers`, columns, records))
 
 	b.Run("scan", func(b *testing.B) { measureCount(b, op) })
 	db.MustExec("CREATE INDEX idem_records_open ON idem_records (scope, id) WHERE state <> 2")
