@@ -41,7 +41,21 @@ func TestIdemPreventsWhateverAPlainTransactionPrevents(t *testing.T) {
 			call := func(key string, body differential.Body) differential.Body {
 				return func(ctx context.Context) error { return idem.Do(ctx, key, body, idem.On(payments)) }
 			}
+			enlisting, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithOwnTransaction())
+			testenv.Must(t, err)
+			enlist := func(key string, body differential.Body) error {
+				return idem.Do(ctx, key, func(ctx context.Context) error {
+					return pgx.BeginTxFunc(ctx, pool, pgx.TxOptions{IsoLevel: pgxLevel}, func(tx pgx.Tx) error {
+						ctx, err := store.Enlist(ctx, tx)
+						if err != nil {
+							return err
+						}
+						return body(ctx)
+					})
+				}, idem.On(enlisting))
+			}
 			ways := []differential.Way{
+				{Name: "call that enlists", Run: enlist},
 				{Name: "outermost call", Run: func(key string, body differential.Body) error { return call(key, body)(ctx) }},
 				{Name: "joined call", Run: func(key string, body differential.Body) error { return inOwnTx(key, call(key, body)) }},
 				{Name: "nested call", Run: func(key string, body differential.Body) error { return call("outer-"+key, call(key, body))(ctx) }},

@@ -17,15 +17,16 @@ type extra string
 
 // The extras that the program has to know about when it makes a call.
 const (
-	scoped          extra = "scope"
-	moves           extra = "process 1 has a new key"
-	comparesBytes   extra = "fingerprints of bytes"
-	formerPrints    extra = "former fingerprints"
-	adapts          extra = "outcome adapter"
-	releases        extra = "PolicyRelease"
-	failsOpen       extra = "fail open"
-	withoutOutcomes extra = "without outcomes"
-	strict          extra = "strict"
+	scoped           extra = "scope"
+	moves            extra = "process 1 has a new key"
+	comparesBytes    extra = "fingerprints of bytes"
+	formerPrints     extra = "former fingerprints"
+	adapts           extra = "outcome adapter"
+	releases         extra = "PolicyRelease"
+	failsOpen        extra = "fail open"
+	withoutOutcomes  extra = "without outcomes"
+	failureRetention extra = "failure retention"
+	strict           extra = "strict"
 )
 
 // declinedError is a failure that an operation can name by its type.
@@ -65,7 +66,7 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 	all["named type"] = idem.Replayable[*declinedError]("declined type")
 	all["without cancel"] = idem.WithoutCancel()
 	all["maximum lease"] = idem.WithMaxLease(time.Minute)
-	all["failure retention"] = idem.WithFailureRetention(time.Hour)
+	all[failureRetention] = idem.WithFailureRetention(time.Hour)
 	all["reconciles later"] = idem.WithReconcileAfter(soon)
 	if g == idem.AtMostOnce {
 		all[withoutOutcomes] = idem.WithoutOutcomes() //nolint:staticcheck // deprecated options have to work too

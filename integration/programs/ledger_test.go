@@ -205,7 +205,7 @@ func (l *ledger) repeatedEffects(operations []operation, committed map[string]in
 	for s, n := range effects {
 		if most := 1 + l.excuse[s]; n > most && !operations[s.operation].short {
 			violation := fmt.Sprintf("%v has %d effects, at most %d are allowed", s, n, most)
-			if operations[s.operation].guarantee == idem.ExactlyOnce { // it has no lease that a stall could end
+			if o := operations[s.operation]; o.guarantee == idem.ExactlyOnce || o.enlists { // these hold even if a stall ends a lease
 				violation = safetyViolationf("%s", violation)
 			}
 			violations = append(violations, violation)

@@ -127,6 +127,16 @@ func (d *pgxDatabase) transact(ctx context.Context, body func(context.Context) b
 	return body(d.store.Join(ctx, tx)) && tx.Commit(ctx) == nil
 }
 
+func (d *pgxDatabase) enlist(ctx context.Context, body func(context.Context) error) error {
+	return pgx.BeginFunc(ctx, d.pool, func(tx pgx.Tx) error {
+		ctx, err := d.store.Enlist(ctx, tx)
+		if err != nil {
+			return err
+		}
+		return body(ctx)
+	})
+}
+
 func (*pgxDatabase) inTransaction(ctx context.Context) bool {
 	_, ok := idempgx.Tx(ctx)
 	return ok

@@ -106,7 +106,7 @@ func (f frame) tell(ids ...string) {
 // mayRepeat reports whether the effect of an operation may happen again after a failure.
 func (f frame) mayRepeat(operation int) bool {
 	o := f.settings[operation]
-	return o.guarantee == idem.AtLeastOnce && !o.holds
+	return o.guarantee == idem.AtLeastOnce && !o.holds && !o.enlists
 }
 
 // call calls an operation, and records what the caller gets.
@@ -224,8 +224,14 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 	case exit:
 		runtime.Goexit()
 	case effect:
+		if f.settings[s.operation].enlists {
+			return f.enlistedEffect(ctx, id)
+		}
 		return f.effect(ctx, id)
 	case step:
+		if f.settings[s.operation].enlists { // it would be refused, and the function would never get to its effect
+			return nil
+		}
 		return f.step(ctx, a, s, id)
 	case noEffect:
 		if !f.hadEffect(id) {
@@ -233,11 +239,14 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 		}
 		return errTimeout
 	case doNotRecord:
-		if f.settings[s.operation].guarantee == idem.AtLeastOnce {
+		if o := f.settings[s.operation]; o.guarantee == idem.AtLeastOnce && !o.enlists {
 			f.excused(s, false) // also under PolicyHold
 		}
 		f.use(ctx, a.do, s)
 	case later, afterCommit:
+		if f.settings[s.operation].enlists { // these are refused outside the transaction; see enlistedEffect
+			return nil
+		}
 		return f.follow(ctx, a.do)
 	case retain, identify:
 		f.use(ctx, a.do, s)
@@ -289,6 +298,28 @@ func (f frame) effect(ctx context.Context, id string) error {
 		}
 		return ctx.Err()
 	})
+}
+
+// enlistedEffect commits the effect of a run, together with a job, in a transaction of the function's own. It ignores the end of the
+// function's context and retries after any error, even a failed commit, so that only Enlist can prevent a second effect.
+func (f frame) enlistedEffect(ctx context.Context, id string) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), programTime)
+	defer cancel()
+	for range 2 {
+		err = f.db.(enlistingDatabase).enlist(ctx, func(ctx context.Context) error {
+			if f.process.dead() {
+				return errInjected
+			}
+			if err := f.effect(ctx, id); err != nil {
+				return err
+			}
+			return f.follow(ctx, later)
+		})
+		if err == nil {
+			break
+		}
+	}
+	return err
 }
 
 func (f frame) step(ctx context.Context, a action, s subject, id string) error {

@@ -27,10 +27,29 @@ type operation struct {
 	waits      bool
 	holds      bool // PolicyHold
 	reconciles bool
+	enlists    bool // WithOwnTransaction
 
 	extras      []extra
 	lookup      []verb // what its reconciler does before it answers
 	lookupFails bool   // the reconciler cannot find out what happened
+}
+
+// withOwnTransactions returns a program in which about half of the operations that could have WithOwnTransaction have it. They lose the
+// options that it refuses.
+func (p program) withOwnTransactions(seed uint64) program {
+	r := rand.New(rand.NewPCG(seed, 1))
+	p.operations = slices.Clone(p.operations)
+	for i, o := range p.operations {
+		if o.guarantee != idem.AtLeastOnce || r.IntN(2) == 0 {
+			continue
+		}
+		o.enlists = true
+		o.holds = false
+		o.reconciles = false
+		o.extras = slices.DeleteFunc(slices.Clone(o.extras), func(e extra) bool { return e == failsOpen || e == failureRetention })
+		p.operations[i] = o
+	}
+	return p
 }
 
 func (o operation) has(e extra) bool { return slices.Contains(o.extras, e) }
@@ -240,6 +259,7 @@ func (p program) String() string {
 		fmt.Fprintf(&b, "operation %d: %v, table %d", i, o.guarantee, o.table)
 		for word, is := range map[string]bool{
 			"outcomes expire soon": o.short, "local cache": o.cached, "waits": o.waits, "PolicyHold": o.holds, "reconciles": o.reconciles,
+			"own transaction": o.enlists,
 		} {
 			if is {
 				b.WriteString(", " + word)

@@ -126,7 +126,7 @@ func (s *store) check(t *testing.T) {
 					return
 				}
 				seed := seed + uint64(n) - 1
-				p := newProgram(seed, s.guarantees())
+				p := s.newProgram(seed)
 				if violation := s.run(t, p, seed, &left); violation != "" && broken.CompareAndSwap(0, seed) {
 					t.Errorf("%s\nseed %d:\n%s", violation, seed, p)
 				}
@@ -138,7 +138,7 @@ func (s *store) check(t *testing.T) {
 		t.Errorf("%d of %d programs had to run again, want at most a fifth: the machine is too busy, or their violations are real", repeated, count)
 	}
 	if seed := broken.Load(); seed != 0 {
-		if p, violation := s.shorten(t, newProgram(seed, s.guarantees()), seed, &left); violation != "" {
+		if p, violation := s.shorten(t, s.newProgram(seed), seed, &left); violation != "" {
 			t.Errorf("shorter: %s\n%s", violation, p)
 		}
 	}

@@ -77,6 +77,22 @@ func (d *sqlDatabase) transact(ctx context.Context, body func(context.Context) b
 	return body(d.store.Join(ctx, tx)) && tx.Commit() == nil
 }
 
+func (d *sqlDatabase) enlist(ctx context.Context, body func(context.Context) error) error {
+	tx, err := d.db.BeginTxx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	ctx, err = d.store.Enlist(ctx, tx)
+	if err != nil {
+		return err
+	}
+	if err := body(ctx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
 func (*sqlDatabase) inTransaction(ctx context.Context) bool {
 	_, ok := idemsql.Tx(ctx)
 	return ok

@@ -62,12 +62,25 @@ func (b *bank) operation(alias idem.Alias, store driver.Driver, g idem.Guarantee
 
 func (b *bank) payments() *idem.Operation { return b.operation("payments", b.store, idem.ExactlyOnce) }
 
+func (b *bank) ownTransactions() *idem.Operation {
+	return b.operation("payments", b.store, idem.AtLeastOnce, idem.Strict(), idem.WithOwnTransaction())
+}
+
+// enlisting returns a call whose function begins, enlists, and commits the body's transaction.
+func (b *bank) enlisting(call keyedCall) keyedCall {
+	return func(ctx context.Context, key string, body differential.Body) error {
+		return call(ctx, key, func(ctx context.Context) error {
+			return b.inEnlistedTx(ctx, func(ctx context.Context, _ *sql.Tx) error { return body(ctx) })
+		})
+	}
+}
+
 // plain makes no call to idem. It uses Join only to put the transaction in the context.
 func (b *bank) plain() differential.Way {
 	return differential.Way{Name: "plain", Run: func(_ string, body differential.Body) error { return b.enter(joined, body) }}
 }
 
-// ways returns every way in which idem can own or join a transaction.
+// ways returns every way in which idem can own, join, or enlist a transaction.
 func (b *bank) ways() []differential.Way {
 	return slices.Concat(b.newKeyWays(), b.usedKeyWays(), b.olderRecordWays())
 }
@@ -95,6 +108,9 @@ func (b *bank) newKeyWays() []differential.Way {
 		b.waysAt([]position{outermost}, "HTTP request", nil, b.serveHTTP(payments, true)),
 		b.waysAt([]position{outermost}, "HTTP request without a key", nil, b.serveHTTP(payments, false)),
 		b.waysAt([]position{outermost}, "batch of messages", nil, b.consumeBatch(payments)),
+		b.waysAt([]position{outermost}, "call that enlists", nil, b.enlisting(callOn(b.ownTransactions()))),
+		b.waysAt([]position{outermost}, "HTTP request that enlists", nil, b.enlisting(b.serveHTTP(b.ownTransactions(), true))),
+		b.waysAt([]position{outermost}, "HTTP request without a key that enlists", nil, b.enlisting(b.serveHTTP(b.ownTransactions(), false))),
 	)
 }
 
@@ -112,6 +128,13 @@ func (b *bank) usedKeyWays() []differential.Way {
 			return fmt.Errorf("got %w, want the function's error", err)
 		}
 		return b.age(key, driver.FenceMemory+time.Minute)
+	}
+	failOnce := func(key string) error {
+		err := b.enlisting(callOn(b.ownTransactions()))(ctx, key, func(context.Context) error { return errEffect })
+		if !errors.Is(err, errEffect) {
+			return fmt.Errorf("got %w, want the function's error", err)
+		}
+		return nil
 	}
 	emails, enqueue := b.jobs()
 	storeJob := func(key string) error { // a joined job waits for Resume, so its record doesn't change during the race
@@ -136,6 +159,8 @@ func (b *bank) usedKeyWays() []differential.Way {
 		b.waysAt(allPositions, "call of a forgotten key", forget, callOn(payments)),
 		b.waysAt(allPositions, "call of a key that another request released", releaseOtherRequest, callOn(payments, idem.WithFingerprint("this"))),
 		b.waysAt(allPositions, "call that sweeps", nil, callOn(b.operation("payments", b.newStore(idemsql.WithSweep(1)), idem.ExactlyOnce))),
+		b.waysAt([]position{outermost}, "call that enlists after a failure", failOnce, b.enlisting(callOn(b.ownTransactions()))),
+		b.waysAt(allPositions, "call after a failure in an own transaction", failOnce, callOn(payments)),
 		b.waysAt(inTx, "code after a replay", complete, beforeBody(callOn(payments))),
 		b.waysAt(inTx, "code after a job", nil, beforeBody(enqueue)),
 		b.waysAt(inTx, "code after a duplicate job", storeJob, beforeBody(enqueue)),

@@ -1,0 +1,70 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/enlist"
+)
+
+// A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule: every run but the first looks for the key's
+// commit mark before it calls the function, and stores an omitted result if the mark exists. See package enlist.
+
+// commitMarkTimeout limits the wait for an open transaction that holds the mark.
+const commitMarkTimeout = 10 * time.Second
+
+// ErrCommittedWithoutResult is the error of a [NoticeTransaction] for a key that ends because of its mark. A crash after a correct
+// commit causes it too, so the task only logs it.
+var ErrCommittedWithoutResult = errors.New("an enlisted transaction committed, but no result was stored, so retries receive " +
+	"ErrResultOmitted (response_omitted); check that the request took effect, and " + enlistOnlyOne)
+
+func (r *Run) commitMark() enlist.Mark {
+	return enlist.Mark{Key: r.Key, Generation: r.Generation, Token: r.token, Format: RecordFormat}
+}
+
+// findEarlierCommit finds out whether an earlier run committed. The ending is NotStarted if the function may run now.
+func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
+	if s := r.engine.simulation; s != nil {
+		s.UsesOwnTransaction(r.Key, r.Generation)
+	}
+	r.engine.commitMarks.Prepare(ctx)
+	if r.Fence == r.Generation { // there was no earlier run
+		return runResult{ending: NotStarted}, nil
+	}
+
+	limited, cancel := context.WithTimeout(ctx, commitMarkTimeout)
+	defer cancel()
+	committed, err := r.engine.commitMarks.IsCommitted(limited, r.commitMark())
+	switch {
+	case err != nil:
+		return runResult{ending: NotStarted}, StoreProblem(ctx, err)
+	case committed:
+		return r.endWithoutResult(ctx), nil
+	}
+	return runResult{ending: NotStarted}, nil
+}
+
+// endWithoutResult ends a run whose key has another run's mark.
+func (r *Run) endWithoutResult(ctx context.Context) runResult {
+	r.notifyOfTransaction(ctx, ErrCommittedWithoutResult)
+	return runResult{ending: Resolved, outcome: r.Task.EncodeCommit(r.Key)}
+}
+
+// followsEnlistedCommit is findEarlierCommit for an ExactlyOnce call. While a route switches between the two ways, another process may
+// have run the same key with Settings.OwnTransaction. tx carries the call's transaction.
+func (e *Engine) followsEnlistedCommit(tx context.Context, c *Call, token driver.Token, granted *driver.ClaimResult) (bool, error) {
+	// An ordinary call sends nothing here, because an ExactlyOnce transaction that fails leaves no attempt behind. Steps and
+	// resumable calls can't have a mark.
+	if e.commitMarks == nil || granted.Attempt <= 1 || c.Step != nil || len(granted.Input) > 0 {
+		return false, nil
+	}
+
+	mark := enlist.Mark{Key: c.Key, Generation: granted.Generation, Token: token, Format: RecordFormat}
+	committed, err := e.commitMarks.IsCommittedInTx(tx, mark)
+	if committed {
+		c.Task.Notify(tx, Notice{Kind: NoticeTransaction, Fence: granted.Fence, Attempt: granted.Attempt, Err: ErrCommittedWithoutResult})
+	}
+	return committed, err
+}
