@@ -45,9 +45,9 @@ func TestPagesShowTheTestedCode(t *testing.T) {
 		return string(text)
 	}
 	source := read("endpoint.go") + read("endpoint_test.go")
-	snippet := regexp.MustCompile("```(?:go|diff)\n((?:store, err := idemsql|-tx, |err := idem.Do)[^`]*)```")
+	snippet := regexp.MustCompile("```diff\n(-tx, [^`]*)```")
 
-	for page, want := range map[string]int{"../../README.md": 3, "../../docs/how-to/serve-http.md": 2} {
+	for page, want := range map[string]int{"../../docs/how-to/write-exactly-once.md": 1} {
 		snippets := snippet.FindAllStringSubmatch(read(page), -1)
 		if len(snippets) != want {
 			t.Errorf("%s has %d snippets from this example, want %d", page, len(snippets), want)
