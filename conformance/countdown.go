@@ -8,7 +8,7 @@ import (
 // countdownContext cancels itself after a number of calls to Done and Err. Clients check their context for each request,
 // so this lets a case cancel between two requests that it can't see, regardless of the machine's speed.
 type countdownContext struct {
-	context.Context //nolint:containedctx // it is a context
+	context.Context
 
 	cancel     context.CancelFunc
 	checksLeft atomic.Int64 // zero or negative unless the countdown is running

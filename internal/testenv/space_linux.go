@@ -8,5 +8,5 @@ func freeBytes(dir string) uint64 {
 	if err := syscall.Statfs(dir, &stat); err != nil {
 		return 0
 	}
-	return stat.Bavail * uint64(stat.Bsize) //nolint:gosec // a block size is positive
+	return stat.Bavail * uint64(stat.Bsize)
 }
