@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -119,18 +117,4 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 			t.Errorf("the bank received %q, want %q", bank.requests, want)
 		}
 	})
-}
-
-func TestGuideShowsThisFunction(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/use-steps.md")
-	testenv.Must(t, err)
-	source, err := os.ReadFile("payall.go")
-	testenv.Must(t, err)
-
-	const start = "// PayAll "
-	_, code, _ := strings.Cut(string(source), start)
-	if !strings.Contains(string(guide), "```go\n"+start+code+"```\n") {
-		t.Errorf("the guide doesn't show this code:\n%s%s", start, code)
-	}
 }

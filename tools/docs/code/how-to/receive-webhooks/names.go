@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 
 	"github.com/idem-go/idem"
@@ -11,6 +12,13 @@ import (
 )
 
 func ship(ctx context.Context, key, order string) error
+
+type inbox struct {
+	jobs   *idem.Operation
+	accept func(context.Context, event) error
+}
+
+func newInbox(driver.Driver, *idem.Operation, func(context.Context, string, string) error) *inbox
 
 var (
 	ctx        context.Context

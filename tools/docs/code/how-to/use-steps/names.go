@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -19,12 +18,6 @@ type Payout struct {
 	Customer, Key string
 	Cents         int64
 }
-
-type (
-	Invoice struct{ ID string }
-	Request func(context.Context, string, Invoice) (string, error)
-	Bank    struct{ Pay, Release Request }
-)
 
 var (
 	ctx         context.Context
