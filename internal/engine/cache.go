@@ -7,21 +7,21 @@ import (
 )
 
 const (
-	// LocalCacheAge is how long an outcome is returned from memory after the store
-	// was asked for it.
+	// LocalCacheAge limits how stale a cached outcome can be, counting from when it was requested from the
+	// store.
 	LocalCacheAge = time.Minute
 
-	maxCachedOutcomeSize = 16 << 10 // the largest outcome that is kept in memory, in bytes
+	maxCachedOutcomeSize = 16 << 10 // in bytes
 )
 
-// cacheSnapshot is the state of the cache just before the store was asked for a record. It keeps the
-// record out of the cache if [Engine.Forget] was called during the request.
+// cacheSnapshot keeps a stale reply out of the cache. If a key is forgotten while a request is in flight,
+// the reply may still contain the old outcome, and caching it would bring that outcome back.
 type cacheSnapshot struct {
 	at      time.Time
 	version int64
 }
 
-// snapshotCache returns the state of the cache now. Call it before the store is asked.
+// snapshotCache must be called before the request is sent.
 func (e *Engine) snapshotCache() cacheSnapshot {
 	if e.cache == nil {
 		return cacheSnapshot{}
@@ -29,8 +29,7 @@ func (e *Engine) snapshotCache() cacheSnapshot {
 	return cacheSnapshot{at: time.Now(), version: e.cache.Version()}
 }
 
-// cacheOutcome keeps the record in memory if it has an outcome. The snapshot must have been taken with snapshotCache before the
-// record was requested from the store.
+// cacheOutcome caches a completed record, but never for longer than the store keeps it.
 func (e *Engine) cacheOutcome(key driver.Key, record *driver.ClaimResult, snapshot cacheSnapshot) {
 	if e.cache == nil || record.Decision != driver.DecisionCompleted || len(record.Outcome) > maxCachedOutcomeSize {
 		return

@@ -9,8 +9,9 @@ import (
 	"github.com/idem-go/idem/internal/enlist"
 )
 
-// A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule: every run but the first looks for the key's
-// commit mark before it calls the function, and stores an omitted result if the mark exists. See package enlist.
+// A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule. Every run but the
+// first looks for the key's commit mark before it calls the function, and if the mark exists, stores an
+// omitted result instead. See package enlist.
 
 // commitMarkTimeout limits the wait for an open transaction that holds the mark.
 const commitMarkTimeout = 10 * time.Second
@@ -24,13 +25,15 @@ func (r *Run) commitMark() enlist.Mark {
 	return enlist.Mark{Key: r.Key, Generation: r.Generation, Token: r.token, Format: RecordFormat}
 }
 
-// findEarlierCommit finds out whether an earlier run committed. The ending is NotStarted if the function may run now.
+// findEarlierCommit checks whether an earlier run committed, in which case the function must not run again.
+// The ending is NotStarted if it may run.
 func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 	if s := r.engine.simulation; s != nil {
 		s.UsesOwnTransaction(r.Key, r.Generation)
 	}
 	r.engine.commitMarks.Prepare(ctx)
-	if r.Fence == r.Generation { // there was no earlier run
+	// A key's first run has nothing to look for, so the usual call costs no extra request.
+	if r.Fence == r.Generation {
 		return runResult{ending: NotStarted}, nil
 	}
 
@@ -46,7 +49,8 @@ func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 	return runResult{ending: NotStarted}, nil
 }
 
-// endWithoutResult ends a run whose key has another run's mark.
+// endWithoutResult completes a key that another run committed. That run left no result, so duplicates learn
+// only that it committed.
 func (r *Run) endWithoutResult(ctx context.Context) runResult {
 	r.notifyOfTransaction(ctx, ErrCommittedWithoutResult)
 	return runResult{ending: Resolved, outcome: r.Task.EncodeCommit(r.Key)}

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// MarkUnknown marks the outcome of an unfinished key as unknown. The store keeps the input, so Resume can
-// still run the function if the key is later resolved as not run. done is false if the key is not
-// unfinished any more.
+// MarkUnknown gives up on an unfinished key by making its outcome unknown. The store keeps the input, so
+// Resume can still run the function if an operator resolves the key as not run. done is false if the key is
+// no longer unfinished.
 func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	r, ok := driver.As[driver.Resolver](e.fullDriver)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
@@ -21,8 +21,8 @@ func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done
 	return res.Applied, err
 }
 
-// markUnknownByClaim makes the outcome of a key unknown by claiming the key and completing it as uncertain. That works with every
-// driver, and with a record that has expired. In the record, the claim looks like another run of the function.
+// markUnknownByClaim is the fallback that works with every driver, and with an expired record. It claims
+// the key and completes it as uncertain, so it shows up in the record as one more run.
 func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: recordUpdateLease,
@@ -36,7 +36,8 @@ func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey
 	switch {
 	case err != nil, res.Decision != driver.DecisionClaimed:
 		return false, err
-	case res.Generation != k.Generation: // the old record was deleted, and the claim has made a new one
+	// The record was deleted in the meantime, so the claim created a new one that shouldn't exist.
+	case res.Generation != k.Generation:
 		_, err = e.timeLimited.Release(ctx, driver.ReleaseParams{Key: k.Key, Token: claim.Token})
 		return false, err
 	}
@@ -46,5 +47,5 @@ func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey
 	if errors.Is(err, driver.ErrLost) {
 		return false, nil
 	}
-	return true, err // if the reply was lost, the outcome becomes unknown when the lease expires
+	return true, err // even if that request was lost, the outcome becomes unknown when the lease expires
 }

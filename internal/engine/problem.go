@@ -9,10 +9,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Reason says why a call has no result to return.
+// Reason identifies why a call has no result.
 type Reason uint8
 
-// The reasons.
+// Each reason corresponds to one of package idem's errors.
 const (
 	InProgress     Reason = iota + 1 // another call is running the key
 	OutcomeUnknown                   // the function may have run, and its outcome is not stored
@@ -22,8 +22,8 @@ const (
 	Misuse                           // the program has a mistake
 )
 
-// Problem says why a call has no result to return. [Task.Error] turns it into the error for the
-// caller.
+// Problem describes why a call has no result. The engine can't import package idem's error types, so
+// [Task.Error] converts it for the caller.
 type Problem struct { //nolint:errname // Execute turns it into another error
 	Reason     Reason
 	Detail     string
@@ -33,11 +33,11 @@ type Problem struct { //nolint:errname // Execute turns it into another error
 	Record     driver.ClaimResult // InProgress: describes the other call, as far as it is known
 }
 
-// Error implements the error interface, so that functions of this package can return a Problem as
-// their error.
+// Error lets this package's functions return a Problem as an error.
 func (p *Problem) Error() string { return p.Detail }
 
-// StoreProblem turns an error of the driver into the problem of the call.
+// StoreProblem classifies a driver's error. If ctx is done, it makes sure that the caller can find the
+// context's error in the result, since drivers don't always wrap it.
 func StoreProblem(ctx context.Context, err error) *Problem {
 	switch {
 	case isAnyError(err, driver.ErrCorrupt, driver.ErrNewerFormat):
@@ -50,7 +50,7 @@ func StoreProblem(ctx context.Context, err error) *Problem {
 	return &Problem{Reason: StoreFailed, Err: err}
 }
 
-// contextEndedProblem returns the problem of a call whose context has ended.
+// contextEndedProblem wraps both the context's error and its cause, so that errors.Is matches either.
 func contextEndedProblem(ctx context.Context, reason Reason, detail string) *Problem {
 	err := ctx.Err()
 	if cause := context.Cause(ctx); cause != err { //nolint:errorlint // the very value

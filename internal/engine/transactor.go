@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// grantedTxClaim is a claim that the store has granted in a transaction. The driver keeps the
-// transaction open until the function's result arrives on grantedTxClaim.result.
+// grantedTxClaim hands a granted claim from the driver's goroutine to the caller's. The driver keeps the
+// transaction open until the function's result arrives on result.
 type grantedTxClaim struct {
 	tx     context.Context //nolint:containedctx // the goroutine of the driver passes it to that of the call
 	claim  driver.ClaimResult
@@ -24,23 +24,23 @@ type functionResult struct {
 
 var errFunctionDidNotReturn = errors.New("the function panicked or called runtime.Goexit")
 
-// pendingTransaction is a transaction of the driver whose claim has been answered, or whose caller's context has ended.
+// pendingTransaction is a transaction whose claim was answered, or whose caller stopped waiting.
 type pendingTransaction struct {
-	grant       *grantedTxClaim // nil: the function does not run
+	grant       *grantedTxClaim // nil if the function won't run
 	replies     chan wait.Reply[driver.TransactResult]
-	stopWaiting func() // tells the driver that the caller no longer waits to run the function
+	stopWaiting func() // tells the driver that nobody is waiting to run the function
 }
 
-// transact runs fn in a transaction of the driver. The driver works in its own
-// goroutine, so that the call returns soon after the end of ctx, even if the server does
-// not answer. fn runs in the goroutine of the caller, so that the caller can recover its
-// panics. If the store does not reply before fn has been called, the transaction begins again.
+// transact runs fn in the driver's transaction. The driver gets its own goroutine, so that the call can
+// return soon after ctx is done even if the server hangs. fn stays in the caller's goroutine, so that the
+// caller can recover its panics. If the store stops responding before fn is called, the transaction starts
+// over.
 //
-// A call that may have joined a transaction waits for the driver. Otherwise the caller could
-// commit half of the call, or use a session while the driver still does.
+// A call that may have joined a transaction always waits for the driver. Otherwise, its caller could commit
+// half of the call, or use the connection while the driver still does.
 func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	var t pendingTransaction
-	joined := inTransaction(ctx) // a guess, until the driver's reply says whether the call has joined
+	joined := inTransaction(ctx) // a guess, until the driver says whether it joined
 	if joined {
 		t, err = e.beginTransaction(ctx, ctx, claim)
 	} else {
@@ -66,8 +66,9 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 	return r.Result, r.Err
 }
 
-// beginTransaction begins a transaction, and waits for the answer to its claim. It returns an error only if limit ends first, and ctx
-// does not. The driver does not get limit, because the function keeps the caller's deadline.
+// beginTransaction starts a transaction and waits for the answer to its claim. It returns an error only if
+// limit ends while ctx is still live. The driver doesn't receive limit, because the function's context
+// derives from the driver's and has to keep the caller's deadline.
 func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
 	grants := make(chan *grantedTxClaim)
 	waiting, leave := context.WithCancel(context.Background())
@@ -107,7 +108,8 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 	return t, nil
 }
 
-// receiveTxReply is like [wait.Receive], but ignores ctx if the call has joined a transaction.
+// receiveTxReply waits for the driver, and gives up soon after ctx is done unless the call joined a
+// transaction.
 func receiveTxReply(ctx context.Context, replies <-chan wait.Reply[driver.TransactResult], joined bool) (wait.Reply[driver.TransactResult], bool) {
 	if joined {
 		return <-replies, true
@@ -115,8 +117,8 @@ func receiveTxReply(ctx context.Context, replies <-chan wait.Reply[driver.Transa
 	return wait.Receive(ctx, replies)
 }
 
-// runFunction calls fn. If fn panics or calls runtime.Goexit, runFunction waits until the driver has rolled back the transaction,
-// and then lets the panic or the exit continue.
+// runFunction calls fn. If fn panics or calls runtime.Goexit, it waits for the driver to roll back before
+// letting that continue, so that whoever recovers doesn't find the transaction still open.
 func (g *grantedTxClaim) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionResult{err: errFunctionDidNotReturn}, false
 	defer func() {

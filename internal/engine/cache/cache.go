@@ -1,7 +1,6 @@
-// Package cache provides a map of limited size whose entries expire. When the map is
-// full, a new entry replaces one that has not been read recently. It chooses that
-// entry with the clock algorithm (F. Corbató, 1968), so that reading needs no
-// exclusive lock.
+// Package cache provides a size-limited map whose entries expire. When it's full, a new entry replaces one
+// that wasn't read recently. It picks that entry with the clock algorithm (F. Corbató, 1968) rather than an
+// LRU list, so that reads don't need an exclusive lock.
 package cache
 
 import (
@@ -10,9 +9,8 @@ import (
 	"time"
 )
 
-// Cache maps keys to values. It may be used concurrently. It has no goroutine
-// and no timer: an expired entry stays in memory until another one needs its
-// place.
+// Cache is safe for concurrent use. It has no goroutine or timer to shut down, so an expired entry stays in
+// memory until another needs its slot.
 type Cache[K comparable, V any] struct {
 	mu          sync.RWMutex
 	index       map[K]int // the index in slots of each key
@@ -26,7 +24,7 @@ type slot[K comparable, V any] struct {
 	key        K
 	value      V
 	expiresAt  time.Time
-	referenced *atomic.Bool // the entry has been read since clockHand last passed it; nil: the slot is free
+	referenced *atomic.Bool // set by a read and cleared by clockHand; nil if the slot is free
 }
 
 // New returns a cache of at most size entries.
@@ -34,17 +32,15 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 	return &Cache[K, V]{index: make(map[K]int), capacity: size}
 }
 
-// Version returns a number that each call of [Cache.Delete] increases. Call Version
-// before you read a value from the store, and pass the number to [Cache.Put]. Put then
-// refuses the value if anything was deleted in the meantime.
+// Version lets a caller detect deletions that race with its read from the store. Call it before the read
+// and pass the number to [Cache.Put], which drops the value if anything was deleted in the meantime.
 func (c *Cache[K, V]) Version() int64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.deleteCount
 }
 
-// Get returns the value of key. ok is false if the key has no value, or if the
-// value has expired.
+// Get returns the key's value unless it's missing or expired.
 func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -52,15 +48,15 @@ func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 	if !ok || !time.Now().Before(c.slots[i].expiresAt) {
 		return value, false
 	}
-	if s := &c.slots[i]; !s.referenced.Load() { // an unnecessary write would slow down other readers
+	// Load first, because an unnecessary write would slow down other readers.
+	if s := &c.slots[i]; !s.referenced.Load() {
 		s.referenced.Store(true)
 	}
 	return c.slots[i].value, true
 }
 
-// Put sets the value of key, which expires at the given time. version is the
-// result of [Cache.Version]. If anything was deleted since then, Put does
-// nothing, because the value may be older than the deletion.
+// Put stores a value until the given time. It does nothing if anything was deleted since [Cache.Version]
+// returned version, because the value may predate that deletion.
 func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,7 +71,8 @@ func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.index[key] = i
 }
 
-// allocateSlot returns a slot for a new entry, and removes the entry that is in it.
+// allocateSlot finds room for a new entry. If the cache is full, it evicts the next entry that's expired or
+// wasn't read since the clock hand last passed it.
 func (c *Cache[K, V]) allocateSlot() int {
 	if len(c.slots) < c.capacity {
 		c.slots = append(c.slots, slot[K, V]{})
@@ -96,7 +93,7 @@ func (c *Cache[K, V]) allocateSlot() int {
 	}
 }
 
-// Delete removes the value of key.
+// Delete removes the key, and invalidates every version that was taken before.
 func (c *Cache[K, V]) Delete(key K) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

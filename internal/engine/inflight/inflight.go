@@ -1,29 +1,25 @@
-// Package inflight lets concurrent callers of one key share the work of the
-// first. The first caller leads: it does the work and reports its state. The
-// others follow: they watch that state. Unlike with
-// golang.org/x/sync/singleflight, followers see the state while the work
-// continues, and need not wait for its end.
+// Package inflight lets concurrent callers with the same key share the first one's work. That caller leads
+// and reports its state, while the others follow. Unlike with golang.org/x/sync/singleflight, followers can
+// see the state while the work is under way, so they don't have to wait for it to end.
 package inflight
 
 import "sync"
 
-// Group holds the keys that have a leader. The zero value is ready for use. A
-// Group may be used concurrently.
+// Group tracks which keys have a leader. It's safe for concurrent use, and its zero value is ready to use.
 type Group[K comparable, S any] struct {
 	mu   sync.Mutex
 	work map[K]*Work[S]
 }
 
-// Work is the work of a leader for a key. S is the type of the state that its
-// followers see.
+// Work is a leader's progress on a key, which its followers see as a state of type S.
 type Work[S any] struct {
 	state   S
 	done    bool
 	changed chan struct{} // closed when the state changes; nil if no follower is watching
 }
 
-// Join makes the caller the leader of the key, with its work w, and returns
-// nil. If the key has a leader, Join returns that leader's work instead.
+// Join makes w the key's leader and returns nil. If the key already has a leader, it returns that leader's
+// work instead.
 func (g *Group[K, S]) Join(key K, w *Work[S]) *Work[S] {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -37,8 +33,7 @@ func (g *Group[K, S]) Join(key K, w *Work[S]) *Work[S] {
 	return nil
 }
 
-// Report sets the state that the followers of w see. If w is nil, Report does
-// nothing.
+// Report updates the state that w's followers see. It does nothing if w is nil.
 func (g *Group[K, S]) Report(w *Work[S], state S) {
 	if w == nil {
 		return
@@ -48,9 +43,11 @@ func (g *Group[K, S]) Report(w *Work[S], state S) {
 	w.setState(state)
 }
 
-// Leave ends the work w, and the key has no leader any more. If a follower is watching w, Leave
-// sets the final state to last(). Otherwise the final state is zero, and followers that call Watch
-// later must do the work themselves. The function is called under a lock and must not block.
+// Leave ends w, so that the key's next caller becomes a leader. It calls last for the final state only if a
+// follower is watching. Otherwise, the final state is zero, and a follower that calls Watch later has to do
+// the work itself.
+//
+// last runs under a lock, so it must not block.
 func (g *Group[K, S]) Leave(key K, w *Work[S], last func() S) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -72,8 +69,8 @@ func (g *Group[K, S]) Forget(key K) {
 	delete(g.work, key)
 }
 
-// Abandon is like [Group.Forget], but does nothing unless w belongs to the key's current leader. The old leader can
-// continue.
+// Abandon stops new callers from following w, which can keep running. Unlike [Group.Forget], it leaves a
+// newer leader in place.
 func (g *Group[K, S]) Abandon(key K, w *Work[S]) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -14,11 +14,12 @@ import (
 
 const (
 	probeBurstTimeout = time.Second
-	probeInterval     = wait.ReplyTimeout // the least time from the beginning of one probe to the next
-	largeProbeBackoff = wait.Longest      // the least time between large probes, if the last one got no reply
+	probeInterval     = wait.ReplyTimeout // the minimum time between the starts of two probes
+	largeProbeBackoff = wait.Longest      // the minimum time between large probes, if the last one got no reply
 )
 
-// The numbers of reads that a probe sends at once. The next burst follows only if no read was answered.
+// These are the numbers of reads that a probe sends at once. It moves on to the next burst only if no read
+// gets a reply.
 var (
 	smallProbeBurstSizes = []int{5}
 	// Used when a lease may expire. The lease leaves time for only one more try that hangs, so the probe has to close all dead
@@ -26,22 +27,22 @@ var (
 	largeProbeBurstSizes = []int{16, 32}
 )
 
-// deadConnProbe makes the client close its dead connections after a request has hung. It sends concurrent harmless reads, and a
-// client closes a connection on which a read has timed out. When one connection hangs, the idle ones usually hang too, and each
-// retry would otherwise wait on another of them until the lease has ended. The results of the reads are ignored.
+// deadConnProbe flushes dead connections out of a client's pool. When one connection hangs, the idle ones
+// usually do too, and each retry would wait on another of them until the lease expired. The probe sends a
+// burst of harmless reads instead, so that they all time out together and the client closes them.
 //
-// A probe begins at most every 5 seconds. After a claim or a read, it sends 5 reads. After a renewal, an outcome or a
-// release, it sends 16, and 32 more if none is answered within a second. If no read was answered, the store is taken to
-// be slow or down, and probes send only 5 for the next minute.
+// Probes start at most every 5 seconds. A hung claim or read gets a small one, while a renewal, outcome, or
+// release gets a large one. If a large probe gets no reply at all, the store itself is probably slow or
+// down, so only small ones are sent for the next minute.
 type deadConnProbe struct {
 	inspector driver.Inspector // nil: the driver has no harmless request
 
 	mu                            sync.Mutex
 	nextProbeAt, nextLargeProbeAt time.Time     // when another probe may begin
-	lastProbeDone                 chan struct{} // closed when the last probe has ended
+	lastProbeDone                 chan struct{} // closed when the latest probe ends
 }
 
-// run starts a probe unless one has begun recently. It returns when the last probe has ended, or when ctx ends.
+// run starts a probe unless one started recently, and waits until the latest one ends or ctx is done.
 func (p *deadConnProbe) run(ctx context.Context, leaseMayExpire bool) {
 	if p.inspector == nil {
 		return
@@ -52,7 +53,8 @@ func (p *deadConnProbe) run(ctx context.Context, leaseMayExpire bool) {
 	}
 }
 
-// startIfDue starts a probe if one is due. It returns a channel that is closed when the last probe has ended.
+// startIfDue returns a channel that's closed when the latest probe ends, whether or not it started a new
+// one.
 func (p *deadConnProbe) startIfDue(ctx context.Context, leaseMayExpire bool) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +76,7 @@ func (p *deadConnProbe) startIfDue(ctx context.Context, leaseMayExpire bool) <-c
 	go func() {
 		defer close(ended)
 		answered := slices.ContainsFunc(bursts, func(reads int) bool { return p.sendBurst(ctx, reads) })
-		if isLarge && answered { // the store is not slow
+		if isLarge && answered { // the store isn't slow, so large probes can't overload it
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.nextLargeProbeAt = now.Add(probeInterval)
@@ -83,7 +85,7 @@ func (p *deadConnProbe) startIfDue(ctx context.Context, leaseMayExpire bool) <-c
 	return ended
 }
 
-// sendBurst sends n reads at once, and reports whether one of them was answered in time.
+// sendBurst sends n concurrent reads, and reports whether any got a reply in time.
 func (p *deadConnProbe) sendBurst(ctx context.Context, n int) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeBurstTimeout)
 	defer cancel()

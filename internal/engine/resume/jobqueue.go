@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/parallel"
 )
 
-// A process runs up to maxRunningJobs jobs of each handler at the same time, and queues up to maxQueuedJobs more. Any others wait in
-// the store until Resume finds them.
+// For each handler, a process runs up to maxRunningJobs jobs at once and queues up to maxQueuedJobs more.
+// Any beyond that aren't lost, but wait in the store until Resume finds them.
 const (
 	maxRunningJobs = 64
 	maxQueuedJobs  = 4096
@@ -45,9 +45,9 @@ func (q *JobQueue) Add(start func()) {
 	}
 }
 
-// JobGate lets Drain skip the queued jobs of an operation, which Resume then runs.
+// JobGate lets Drain skip an operation's queued jobs and leave them for Resume.
 type JobGate struct {
-	closings atomic.Int64 // incremented by Drain; a queued job is skipped if this has changed since it was queued
+	closings atomic.Int64 // a queued job is skipped if this changed since it was queued
 	skipped  atomic.Int64 // how many jobs were skipped since the last report
 }
 
@@ -70,7 +70,7 @@ func (g *JobGate) CloseAtHalfDeadline(ctx context.Context, report func(skipped i
 			if time.Now().Before(deadline) {
 				return
 			}
-			closeGate() // the deadline had passed before the timer could fire
+			closeGate() // the deadline passed before the timer could fire
 		}
 		<-closed
 		if n := g.skipped.Swap(0); n > 0 {

@@ -8,19 +8,19 @@ import (
 )
 
 const (
-	maxRetryBackoff = time.Hour // the longest pause between two attempts of a key
+	maxRetryBackoff = time.Hour // the longest pause between a key's attempts
 
-	// maxJobBackoff replaces maxRetryBackoff for a job. It limits how late a job runs after a long outage.
+	// maxJobBackoff is shorter, to limit how late a job runs after a long outage.
 	maxJobBackoff = 10 * time.Minute
 )
 
-// ScheduledPause returns the pause after an attempt of a scheduled function.
+// ScheduledPause returns how long a job waits after the given attempt.
 func ScheduledPause(lease time.Duration, attempt int) time.Duration {
 	return min(retryBackoff(lease, attempt), maxJobBackoff)
 }
 
-// backoffForKey returns the backoff after the last claim of a key. A failed reconciliation does not count as an attempt, so the
-// backoff of a key with an unknown outcome also grows with the key's age.
+// backoffForKey returns how long a key waits after its last claim. A failed reconciliation doesn't count as
+// an attempt, so the wait for an unknown outcome grows with the key's age instead.
 func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {

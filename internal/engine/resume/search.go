@@ -13,19 +13,19 @@ import (
 const (
 	pageSize = 50 // how many keys of a function are handled before those of the next function
 
-	// updateResultTimeout is how long handlePage waits for the updates of the last keys of a page. An update that is still waiting for
-	// a lock then continues in the background.
+	// updateResultTimeout is how long handlePage waits for a page's last updates. One that's stuck on a
+	// lock then continues in the background.
 	updateResultTimeout = 200 * time.Millisecond
 
-	// storeClockTolerance is longer than the resolution of any store's clock.
+	// storeClockTolerance exceeds the resolution of any store's clock.
 	storeClockTolerance = time.Second
 )
 
-// dueKeyScanner finds the due keys of one function.
+// dueKeyScanner finds one function's due keys.
 //
-// A key that this process runs or postpones is no longer due. But some keys are skipped: those that it cannot read, and those that
-// are locked. They stay due for other processes, so there may be any number of them before the next key that can run. The main pass
-// of a round therefore begins after them, and a second pass rescans them, one page in each round:
+// Running or postponing a key takes it off the due list, but keys that are unreadable or locked stay on it
+// for other processes. Any number of them can pile up ahead of the next runnable key, so the main pass
+// starts after them, and a second pass rechecks one page of them in each round:
 //
 //	earliest                  mainPassMinDueAt             now
 //	| keys that were skipped ........ | keys that can run . |
@@ -36,7 +36,7 @@ type dueKeyScanner struct {
 
 	mainPassMinDueAt    time.Time // zero if no key is known to be skipped
 	rescanCursor        pageCursor
-	rescanHasSkippedKey bool // the current rescan has had to skip a key again
+	rescanHasSkippedKey bool // the current rescan had to skip a key again
 
 	reportedIncompatible map[string]bool // the IDs that were reported as incompatible
 	reportsClearedAt     time.Time       // when reportedIncompatible was last cleared
@@ -49,10 +49,9 @@ func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
 	return r.scanners[f.Scope]
 }
 
-// pageHandler handles the next page of a pass over the due keys. goOn reports whether the round should call it again.
+// pageHandler handles the next page of due keys, and reports whether the round should call it again.
 type pageHandler func(context.Context) (goOn bool, err error)
 
-// passesForRound returns the passes of a round.
 func (s *dueKeyScanner) passesForRound() []pageHandler {
 	at := pageCursor{minDueAt: s.mainPassMinDueAt}
 	main := func(ctx context.Context) (bool, error) {
@@ -69,7 +68,8 @@ func (s *dueKeyScanner) passesForRound() []pageHandler {
 	return []pageHandler{main, s.rescanSkippedKeys}
 }
 
-// rescanSkippedKeys is the pass over the keys before mainPassMinDueAt. Within a round, it continues only while it finds keys that can run.
+// rescanSkippedKeys rechecks the keys before mainPassMinDueAt, in case they became runnable. It asks for
+// another page in the same round only if it found some.
 func (s *dueKeyScanner) rescanSkippedKeys(ctx context.Context) (goOn bool, err error) {
 	p, err := s.handlePage(ctx, s.rescanCursor)
 	s.rescanHasSkippedKey = s.rescanHasSkippedKey || len(p.skipped) > 0
@@ -86,19 +86,18 @@ func (s *dueKeyScanner) rescanSkippedKeys(ctx context.Context) (goOn bool, err e
 	return p.full && p.handledCount > 0, err
 }
 
-// pageCursor says where a page begins.
 type pageCursor struct {
 	minDueAt time.Time
 
-	// Keys that are due at the same time have no order, and a driver without [driver.FeatureDueAt] reports no due time at all. So a
-	// page may begin with keys that the previous page has skipped, and must then be longer.
+	// Keys with the same due time have no order, and a driver without [driver.FeatureDueAt] reports no due
+	// times at all. A page can therefore start with keys that the previous page skipped, and has to be
+	// longer to get past them.
 	skipped      map[string]bool
-	skippedTwice int // how many keys both of the last two pages have skipped
+	skippedTwice int // how many keys the last two pages both skipped
 }
 
 func (c pageCursor) limit() int { return pageSize + 2*c.skippedTwice }
 
-// nextAfter returns the cursor that follows a page.
 func (c pageCursor) nextAfter(p *pageResult) pageCursor {
 	if p.lastDueAt.After(c.minDueAt) {
 		return pageCursor{minDueAt: p.lastDueAt, skipped: p.skipped}
@@ -112,21 +111,22 @@ func (c pageCursor) nextAfter(p *pageResult) pageCursor {
 	return next
 }
 
-// pageResult says what happened to the keys of one page.
 type pageResult struct {
 	full                   bool            // there may be more keys
-	allDueAfterOnceStarted bool            // all keys have become due after Once began
-	handledCount           int             // how many keys are not due any more
+	allDueAfterOnceStarted bool            // every key became due after Once began
+	handledCount           int             // how many keys are no longer due
 	skipped                map[string]bool // the IDs of the keys that are still due
 
 	lastDueAt        time.Time // the latest DueAt
 	lastSkippedDueAt time.Time // the latest DueAt of a skipped key
 }
 
-// handlePage resumes the keys that follow the cursor. It returns an error if the store has not listed them, or has changed none.
+// handlePage resumes the keys after the cursor. It returns an error if the store couldn't list them, or
+// couldn't update any.
 func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageResult, err error) {
 	var minIdle time.Duration
-	// Once must end even though calls fail again and new ones arrive, so it skips the keys that became due after it began.
+	// Once has to end even though calls fail again and new ones arrive, so it skips keys that became due
+	// after it began.
 	if !s.onceStartedAt.IsZero() {
 		minIdle = time.Since(s.onceStartedAt) - storeClockTolerance
 	}
@@ -158,8 +158,8 @@ func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageRe
 	return p, err
 }
 
-// awaitUpdates waits for n results, for at most updateResultTimeout. It returns an error if many updates have failed, and no update
-// has succeeded.
+// awaitUpdates collects up to n results within updateResultTimeout. It returns an error only if many
+// updates failed and none succeeded, which points to the store rather than to a few bad records.
 func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error) {
 	timer := time.NewTimer(updateResultTimeout)
 	defer timer.Stop()
