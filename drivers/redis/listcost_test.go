@@ -81,3 +81,20 @@ func TestCursorOfALargePageFitsOnACommandLine(t *testing.T) {
 		p.After = page.Next
 	}
 }
+
+// idem list counts each page as Limit records, so short pages would make it stop before it has read as many as --scan asks for.
+func TestPageIsFullAlthoughTheDatabaseHasOtherKeys(t *testing.T) {
+	t.Parallel()
+	s, neighbor := setup(t), setup(t)
+	parallel(600, func(i int) {
+		s.mustClaim(claimOf(strconv.Itoa(i)), driver.DecisionClaimed)
+		neighbor.mustClaim(claimOf(strconv.Itoa(i)), driver.DecisionClaimed)
+	})
+
+	const limit = 500
+	page, err := s.List(t.Context(), driver.ListParams{Limit: limit})
+	testenv.Must(t, err)
+	if len(page.Records) != limit {
+		t.Errorf("got %d records, want %d", len(page.Records), limit)
+	}
+}
