@@ -106,3 +106,18 @@ func TestDoubtfulExportIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// Half of a cell can be valid too. If the key "po-123" were read as "po-12", another payout would be recorded as paid.
+func TestExportIsRefusedIfItsLastCellMayBeCutOff(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{
+		"received_at,reference,status,id\n2026-12-17T01:00:00Z,po-123,paid,py_1",
+		"received_at,id,status,reference\n2026-12-17T01:00:00Z,py_12,paid,po-12",
+		"received_at,reference,id,status\n2026-12-17T01:00:00Z,po-123,py_12,declined",
+	} {
+		if _, err := ReadExport(strings.NewReader(file)); err == nil || !strings.Contains(err.Error(), "cut off") {
+			t.Errorf("%q: got %v, want an error that says it may be cut off", file, err)
+		}
+		testenv.Must(t, testenv.ErrorOf(ReadExport(strings.NewReader(file+"\n"))))
+	}
+}
