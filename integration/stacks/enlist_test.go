@@ -108,6 +108,20 @@ func TestBunEnlistsItsTransaction(t *testing.T) {
 	})
 }
 
+func TestBunsOwnTxIsRefusedWithTheFix(t *testing.T) {
+	t.Parallel()
+	store := newDatabase(t).standard
+	db := bun.NewDB(store.DB().DB, pgdialect.New())
+	payments := stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithOwnTransaction(), idem.WithLogger(new(testenv.Log).Logger()))
+
+	err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
+		return db.RunInTx(ctx, nil, func(ctx context.Context, tx bun.Tx) error { return testenv.ErrorOf(store.Enlist(ctx, tx)) })
+	}, idem.On(payments))
+	if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "tx.Tx") {
+		t.Errorf("got %v, want an ErrConfig that says to pass tx.Tx", err)
+	}
+}
+
 func TestEntEnlistsItsTransactionAndRunsNoRollbackHookAfterACommit(t *testing.T) {
 	t.Parallel()
 	d, _ := newEntClient(t)
