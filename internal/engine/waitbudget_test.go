@@ -39,7 +39,7 @@ func TestWaitersOfAllOperationsShareTheBudgetOfTheirStore(t *testing.T) {
 		for _, c := range []struct{ waiters, least, most int64 }{{1000, 400, 700}, {1, 9, 12}} {
 			var all sync.WaitGroup
 			for i := range c.waiters {
-				op, err := idem.NewOperation(idem.Alias("op"+strconv.FormatInt(i, 10)), store, idem.AtLeastOnce)
+				op, err := idem.New(idem.Alias("op"+strconv.FormatInt(i, 10)), store, idem.AtLeastOnce)
 				testenv.Must(t, err)
 				all.Go(func() {
 					_, _ = idem.Execute(t.Context(), "key", fn, idem.On(op), idem.WithWait(seconds*time.Second))

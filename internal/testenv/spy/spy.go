@@ -26,7 +26,8 @@ type Driver struct {
 	Claims, Completions, Releases, Renewals atomic.Int64 // the number of requests so far
 }
 
-// Hook intercepts a request to the store, and can make it fail before or after it takes effect. Calling do sends the request.
+// Hook intercepts a request to the store, and can make it fail before or after it takes effect. Calling do sends the request
+// with ctx, so it no longer reaches the store once ctx is done.
 type Hook func(ctx context.Context, do func() error) error
 
 // ErrCut is the error of [Fails] and [Loses].
