@@ -17,9 +17,13 @@ func TestManualShowsWhatIsTested(t *testing.T) {
 	testenv.Must(t, err)
 	_, debitCode, _ := strings.Cut(string(source), "\nvar ")
 
-	for _, want := range []string{strings.TrimSpace(dynamo.TableDefinition), debitCode} {
-		if want == "" || !strings.Contains(string(page), want) {
-			t.Errorf("the page lacks this text:\n%s", want)
-		}
+	if debitCode == "" || !strings.Contains(string(page), debitCode) {
+		t.Errorf("the page lacks this code:\n%s", debitCode)
+	}
+
+	table, err := os.ReadFile("../../examples/dynamodb/table.json")
+	testenv.Must(t, err)
+	if strings.TrimSpace(string(table)) != strings.TrimSpace(dynamo.TableDefinition) {
+		t.Errorf("table.json differs from the table that the tests create:\n%s", dynamo.TableDefinition)
 	}
 }

@@ -18,12 +18,7 @@ type Message struct{}
 
 type Order struct{}
 
-type Entry struct{ Account string }
-
 var (
-	ledger   *idem.Operation
-	key      idem.KeyFunc[Entry]
-	book     func(context.Context, Entry) error
 	consumer jetstream.Consumer
 	charge   func(context.Context, jetstream.Msg) error
 	handle   func(context.Context, Message) idemqueue.Decision

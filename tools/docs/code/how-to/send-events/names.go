@@ -10,15 +10,9 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest"
-	"github.com/idem-go/idem/transports/idemevent"
 )
 
 type Transfer struct{ ID string }
-
-type OrderPaid struct {
-	ID    string
-	Order struct{ ID int64 }
-}
 
 var (
 	ctx      context.Context
@@ -32,7 +26,4 @@ var (
 	broker   struct {
 		Send func(context.Context, string, Transfer) error
 	}
-	event OrderPaid
-	mail  func(context.Context, OrderPaid) error
-	tell  func(context.Context, OrderPaid) error
 )

@@ -31,8 +31,6 @@ var (
 	provider    struct {
 		Pay func(context.Context, string, int64) (string, error)
 	}
-	tenantOf   func(context.Context) string
-	ofTenant   func(context.Context, string) context.Context
 	w          http.ResponseWriter
 	r          *http.Request
 	err        error
