@@ -4,6 +4,9 @@ The export has one JSON object per line, such as:
 
   {"tenant": "acme", "key": "po-1", "status": 201, "body": {"payment": "py_1"}}
 
+If the export comes from a log, check that it's complete. A log lists requests as they finish, so
+cutting it off can drop a slow request from between two others, and that one would be paid again.
+
 Nothing changes without --apply, and the script is safe to rerun. It exits with status 1 if it may
 have left an outcome unknown. It needs Python 3.11, the idem command, and IDEM_STORE. See
 docs/how-to/settle-an-unknown-outcome.md.
