@@ -92,6 +92,24 @@ func TestPagesHaveEachRecordOnceAndSayIfMoreUrgentOnesMayFollow(t *testing.T) {
 	}
 }
 
+func TestPagesContinueAfterAKeyThatIsNotText(t *testing.T) {
+	t.Parallel()
+	d, s := memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtLeastOnce)
+	const records = 600 // more than one batch
+	for i := range records {
+		run(t, op, fmt.Sprint("\x80", i), nil)
+	}
+
+	first, err := s.List(t.Context(), admin.ListParams{Limit: records, Scan: 500})
+	testenv.Must(t, err)
+	second, err := s.List(t.Context(), admin.ListParams{Limit: records, After: first.Next})
+	testenv.Must(t, err)
+	if got := len(first.Records) + len(second.Records); got != records {
+		t.Errorf("the pages have %d records, want %d", got, records)
+	}
+}
+
 func TestRecordsAreFoundByOperationStatusAndKey(t *testing.T) {
 	t.Parallel()
 	d, s := memory(t)
