@@ -9,7 +9,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -25,6 +27,20 @@ type receipt struct {
 
 func returns[T any](v T) func(context.Context) (T, error) {
 	return func(context.Context) (T, error) { return v, nil }
+}
+
+func TestCommitWithoutAResultIsNotShownAsASuccess(t *testing.T) {
+	t.Parallel()
+	d, s := memory(t)
+	p := claim(t, d, "k", driver.ClaimParams{Lease: time.Hour, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce})
+	_, err := d.Complete(t.Context(), driver.CompleteParams{
+		Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: new(outcome.Format).OnlyCommitted(p.Key), Retention: time.Hour, Format: 1,
+	})
+	testenv.Must(t, err)
+
+	if r := show(t, s, "k"); r.Status != admin.Completed || !strings.Contains(r.Outcome.Problem, "committed its transaction") {
+		t.Errorf("got the status %q and the note %q", r.Status, r.Outcome.Problem)
+	}
 }
 
 func TestResultIsShownAsJSON(t *testing.T) {

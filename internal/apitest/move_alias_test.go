@@ -32,7 +32,7 @@ func TestGuideShowsTheTestedWayToMoveAnAlias(t *testing.T) {
 	source, err := os.ReadFile("move_alias_test.go")
 	testenv.Must(t, err)
 
-	recipe := regexp.MustCompile(`(?s)func executeOnBothStores.*?\n}\n`).FindString(string(source))
+	recipe := regexp.MustCompile(`(?s)func executeOnBothStores.*?\n\}\n`).FindString(string(source))
 	if recipe == "" || !strings.Contains(string(guide), "```go\n"+recipe+"```") {
 		t.Errorf("the guide doesn't show this code:\n%s", recipe)
 	}

@@ -16,6 +16,9 @@ import (
 // commitMarkTimeout limits the wait for an open transaction that holds the mark.
 const commitMarkTimeout = 10 * time.Second
 
+const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open, or the store is slow; " +
+	"make sure that the function commits or rolls back on every path"
+
 // ErrCommittedWithoutResult is the error of a [NoticeTransaction] for a key that ends because of its mark. A crash after a correct
 // commit causes it too, so the task only logs it.
 var ErrCommittedWithoutResult = errors.New("an enlisted transaction committed, but no result was stored, so retries receive " +
@@ -41,6 +44,8 @@ func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 	defer cancel()
 	committed, err := r.engine.commitMarks.IsCommitted(limited, r.commitMark())
 	switch {
+	case err != nil && limited.Err() != nil && ctx.Err() == nil:
+		return runResult{ending: NotStarted}, &Problem{Reason: StoreFailed, Detail: earlierTxOpenDetail, Err: err}
 	case err != nil:
 		return runResult{ending: NotStarted}, StoreProblem(ctx, err)
 	case committed:
