@@ -20,7 +20,8 @@ func (p *Proxy) Silence(directions ...Direction) {
 	}
 }
 
-// SilenceAll is like [Proxy.Silence], but also applies to new connections. The proxy still accepts them.
+// SilenceAll simulates a server that stopped responding altogether. It makes open connections hang as
+// [Proxy.Silence] does, and new ones too, although the proxy still accepts them.
 func (p *Proxy) SilenceAll(directions ...Direction) {
 	p.mu.Lock()
 	p.newConnsSilenced.add(directions)
