@@ -9,18 +9,20 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// In the first format, the scope of a request had the pattern of its route instead of its path, the fingerprint began
-// with the method and the path, and the function of WithKey took precedence over the header.
+// Earlier releases stored requests in the "first format," which differs in three ways. The scope held the
+// route's pattern instead of its path, the fingerprint began with the method and path, and WithKey took
+// precedence over the header.
 
-// firstFormatRequestOption is the option with which a request finds its record in the first format, which earlier releases wrote.
+// firstFormatRequestOption lets a retry find the record that an earlier release stored for the same
+// request, so that an upgrade doesn't make it run again.
 type firstFormatRequestOption struct {
-	idem.ExecuteOption // nil; it makes this type an option
+	idem.ExecuteOption // always nil; embedded only to implement the interface
 
 	config  *config
-	request *http.Request // only for use before the handler runs
+	request *http.Request // safe to use only before the handler runs
 
-	// These fields are copies of parts of the request, because the fingerprint may be computed while the handler changes the
-	// request.
+	// These are copied from the request, because the handler may be modifying it when the fingerprint is
+	// computed.
 	method          string
 	path            string // escaped
 	query           string
@@ -59,16 +61,17 @@ func (f *firstFormatRequestOption) FirstFormatAddresses(present identity.Address
 	return addresses
 }
 
-// firstFormatRouteOption is the option that finds a record in the first format by its method and path. [KeyOptions] and
-// [StatusHandler] use it, because they do not have the original request.
+// firstFormatRouteOption finds an earlier release's record from only a method and path. It's for
+// [KeyOptions] and [StatusHandler], which don't have the original request.
 type firstFormatRouteOption struct {
-	idem.KeyOption // nil; it makes this type an option
+	idem.KeyOption // always nil; embedded only to implement the interface
 
 	method string
 	paths  []string
 }
 
-// FirstFormatAddresses implements [bridge.FirstFormatOption]. A pattern may or may not begin with the method.
+// FirstFormatAddresses implements [bridge.FirstFormatOption]. It returns two addresses per path, because
+// the route's pattern may have been either "/pay" or "POST /pay".
 func (f firstFormatRouteOption) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {
 		route := routeScopeName(f.method, path)
@@ -77,7 +80,6 @@ func (f firstFormatRouteOption) FirstFormatAddresses(present identity.Address) (
 	return addresses
 }
 
-// replaceOutermostScope replaces the outermost scope of an address.
 func replaceOutermostScope(address identity.Address, scope string) identity.Address {
 	address.Scopes = slices.Concat([]string{scope}, address.Scopes[1:])
 	return address

@@ -12,15 +12,16 @@ import (
 	"strings"
 )
 
-// formField is a field of a form or a query, or a part of a multipart body.
+// formField is a query parameter, a form field, or one part of a multipart body.
 type formField struct {
 	name    string
-	header  []byte // what precedes the content: the name of a field as it was sent, or the headers of a part in a canonical form
+	header  []byte // a field's name as it was sent, or a part's normalized headers
 	content []byte // nil for a field without an equals sign
 }
 
-// sortFields sorts fields by name, and keeps the order of those with the same name. It also keeps
-// the order within a list such as items[][id], items[][count], which PHP and Rails rely on.
+// sortFields sorts fields by name, so that a retry matches even if its client sends them in another order.
+// Fields with the same name keep their order, as do those of a list such as items[][id] and items[][count],
+// because PHP and Rails rely on it.
 func sortFields(fields []formField) {
 	slices.SortStableFunc(fields, func(a, b formField) int {
 		listA, _, _ := strings.Cut(a.name, "[]")
@@ -29,11 +30,12 @@ func sortFields(fields []formField) {
 	})
 }
 
-// maxFields limits the work for one request. Larger forms are compared byte by byte.
+// maxFields limits the work that one request can cause. Larger forms are compared byte for byte.
 const maxFields = 10000
 
-// parseSortedFields returns the sorted fields of a query or a URL-encoded form. ok is false if there are none, or
-// if servers could disagree about them.
+// parseSortedFields splits a query or URL-encoded form into sorted fields. ok is false if text is empty,
+// has too many fields, or contains something that servers parse differently, such as a semicolon or a bad
+// escape.
 func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	count := bytes.Count(text, []byte("&")) + 1
 	if len(text) == 0 || bytes.Contains(text, []byte(";")) || count > maxFields {
@@ -54,7 +56,8 @@ func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	return fields, true
 }
 
-// appendFields appends fields to dst as a query string, escaped as [url.QueryEscape] does it.
+// appendFields appends fields as a query string with uniform escaping, so that "a%20b" and "a+b" have the
+// same fingerprint.
 func appendFields(dst []byte, fields []formField) []byte {
 	size := 0
 	count := func(c byte) { size += len(queryEscapeTable[c]) }
@@ -78,7 +81,7 @@ func appendFields(dst []byte, fields []formField) []byte {
 	return dst
 }
 
-// queryEscapeTable has the spelling of each byte in a query.
+// queryEscapeTable holds the result of [url.QueryEscape] for each byte.
 var queryEscapeTable = func() (all [256]string) {
 	for c := range all {
 		all[c] = url.QueryEscape(string([]byte{byte(c)}))
@@ -86,8 +89,8 @@ var queryEscapeTable = func() (all [256]string) {
 	return all
 }()
 
-// forEachUnescapedByte calls use for each byte that [url.QueryUnescape] would return, without a copy of the
-// text. It reports whether the text is valid.
+// forEachUnescapedByte decodes text as [url.QueryUnescape] does, but passes each byte to use instead of
+// allocating a copy. It returns false at an invalid escape.
 func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
@@ -107,13 +110,14 @@ func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	return true
 }
 
-// parseMultipart returns the parts of a multipart body. The parts of multipart/form-data are sorted by name. ok is false if the
-// body is not a complete, valid multipart body; see readParts.
+// parseMultipart splits a multipart body into its parts, so that the fingerprint can omit the boundary,
+// which clients choose at random. It sorts the parts only if the body is a form. ok is false unless the
+// body is complete and valid.
 func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
-	var contents bytes.Buffer // of all parts
+	var contents bytes.Buffer // shared by all parts
 	kind, ok := readParts(h, body, func(part *multipart.Part) error {
 		if len(parts) == 0 {
-			contents = *bytes.NewBuffer(make([]byte, 0, len(body)+bytes.MinRead)) // with this room, ReadFrom does not grow it
+			contents = *bytes.NewBuffer(make([]byte, 0, len(body)+bytes.MinRead)) // large enough that ReadFrom never reallocates
 		}
 		start := contents.Len()
 		_, err := contents.ReadFrom(part)
@@ -126,8 +130,8 @@ func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
 	return parts, ok
 }
 
-// readParts calls read for each part of a multipart body, and returns the type of the body. ok is false if the
-// body has another type, is malformed, or lacks its final boundary.
+// readParts calls read for each part of a multipart body, and returns the body's media type. ok is false if
+// the body isn't multipart, is malformed, or lacks its final boundary.
 func readParts(h http.Header, body []byte, read func(*multipart.Part) error) (kind string, ok bool) {
 	kind, params, err := mime.ParseMediaType(h.Get("Content-Type"))
 	if err != nil || !strings.HasPrefix(kind, "multipart/") || !bytes.Contains(body, []byte("--"+params["boundary"]+"--")) {
@@ -137,7 +141,8 @@ func readParts(h http.Header, body []byte, read func(*multipart.Part) error) (ki
 	reader := multipart.NewReader(bytes.NewReader(body), params["boundary"])
 	for range maxFields {
 		part, err := reader.NextRawPart()
-		if err == io.EOF { // a wrapped io.EOF means that the body ends early
+		// Don't use errors.Is here, because a wrapped io.EOF means that the body was truncated.
+		if err == io.EOF {
 			return kind, true
 		}
 		if err != nil || read(part) != nil {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// headerDiff is the difference between two states of a header. The middleware shares the header with other middlewares, which may
-// keep the map. So it changes single fields, and never replaces the map.
+// headerDiff lists the changes that turn one header into another. Other middleware may hold a reference to
+// the header map, so it has to be edited in place rather than replaced.
 type headerDiff struct {
 	set     http.Header
 	deleted []string
@@ -38,5 +38,5 @@ func (c headerDiff) applyTo(h http.Header) {
 	maps.Copy(h, c.set)
 }
 
-// restoreHeader changes h so that it equals the copy earlier.
+// restoreHeader undoes any changes made to h since the snapshot earlier was taken.
 func restoreHeader(h, earlier http.Header) { diffHeaders(h, earlier).applyTo(h) }
