@@ -2,7 +2,8 @@ package idemgrpc
 
 import "github.com/idem-go/idem/transports/internal/rpc"
 
-// Domain is the domain of the google.rpc.ErrorInfo in each status that has a [Reason].
+// Domain distinguishes idem's google.rpc.ErrorInfo from those of other services. Check it before you read a
+// [Reason] from a status.
 const Domain = rpc.Domain
 
 // Reason explains why a client didn't receive the handler's response, and appears in the status's
