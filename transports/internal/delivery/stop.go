@@ -9,23 +9,23 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// DefaultStopLimit is how long handlers may run after a stop. It leaves a third of the 30 seconds that Kubernetes and
-// Watermill wait, to record the outcomes and to tell the broker.
+// DefaultStopLimit is how long handlers may keep running after their consumer is stopped. Kubernetes and
+// Watermill wait 30 seconds, so this leaves 10 to store the outcomes and tell the broker.
 const DefaultStopLimit = 20 * time.Second
 
 type (
 	stopGracePeriodKey   struct{} // a time.Duration
-	consumerContextKey   struct{} // the context whose end stops the consumer
+	consumerContextKey   struct{} // the context whose cancellation stops the consumer
 	handlerStartLimitKey struct{} // a Limit
 )
 
-// WithStopLimit returns a context that carries the limit for [Finishing].
+// WithStopLimit overrides [DefaultStopLimit] for the consumer that runs with the returned context.
 func WithStopLimit(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, stopGracePeriodKey{}, d)
 }
 
-// Finishing returns the context for the handlers of a consumer that is stopped by the end of stop. It has the values of
-// stop, and ends when the limit has passed after the stop.
+// Finishing returns a context that gives running handlers time to finish when their consumer stops. It has
+// the values of stop, but stays alive until the stop limit elapses after stop is done.
 func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 	limit, ok := stop.Value(stopGracePeriodKey{}).(time.Duration)
 	if !ok {
@@ -44,8 +44,8 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 	}
 }
 
-// FinishingMessage is like [Finishing], for the context of one message. The deadline of that context is a time limit for
-// the handler, so the returned context keeps it.
+// FinishingMessage gives a single message's handler time to finish after stop is canceled. Unlike
+// [Finishing], it keeps stop's deadline, because a deadline on one message is the handler's timeout.
 func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := Finishing(stop)
 	deadline, limited := stop.Deadline()
@@ -59,7 +59,8 @@ func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc
 	}
 }
 
-// FinishingIfAsked calls [FinishingMessage] if ctx has a limit from [WithStopLimit] that no adapter has applied.
+// FinishingIfAsked makes idemqueue.StopWithin work for callers that don't use an adapter. It returns ctx
+// unchanged if no stop limit was set or an adapter already applied it.
 func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Value(stopGracePeriodKey{}) == nil || ctx.Value(consumerContextKey{}) != nil {
 		return ctx, func() {}
@@ -67,8 +68,8 @@ func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc)
 	return FinishingMessage(ctx)
 }
 
-// UntilStop returns a context that is cancelled as soon as the consumer is stopped, unless [Begin] was called with it
-// before. So a stop ends the wait for a store or a key, but not a handler.
+// UntilStop returns a context that's canceled as soon as the consumer stops, unless [Begin] was called
+// first. This way, stopping ends any wait for the store or a key, but doesn't interrupt a running handler.
 func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	stop, ok := ctx.Value(consumerContextKey{}).(context.Context)
 	if !ok {
@@ -78,12 +79,14 @@ func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := Limit{stopTimer: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
 	if stop.Err() != nil {
-		cancel() // AfterFunc cancels asynchronously, and by then a request to the store may have been sent
+		// AfterFunc cancels asynchronously, which could be too late to prevent a request to the store.
+		cancel()
 	}
 	return context.WithValue(ctx, handlerStartLimitKey{}, limit), func() { limit.End() }
 }
 
-// Begin is [Limit.Begin] for the context of [UntilStop].
+// Begin marks the start of a handler, so that the context from [UntilStop] is no longer canceled by a stop.
+// If the consumer already stopped, it returns an error, and the handler must not be called.
 func Begin(ctx context.Context) error {
 	if limit, ok := ctx.Value(handlerStartLimitKey{}).(Limit); ok {
 		return limit.Begin(ctx)

@@ -10,27 +10,30 @@ import (
 	"strings"
 )
 
-// deterministicBody returns the body of a request, in a form that has the same bytes each time the same request is sent.
-// fasthttp parses most uploads before any handler runs, and keeps only maps of their fields. Its method Body then writes the
-// fields anew, in a random order.
+// deterministicBody returns a body that's the same each time a request is sent, so that a retry's
+// fingerprint matches. fasthttp parses most uploads before any handler runs and keeps their fields in maps,
+// from which its Body method rebuilds the form in random order.
 func deterministicBody(request fasthttpRequest, contentType string) []byte {
 	body := request.Body()
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" || len(body) == 0 {
 		return body
 	}
-	if again := request.Body(); len(again) > 0 && &again[0] == &body[0] { // these are the bytes that the client has sent
+	// If both calls return the same memory, the body wasn't rebuilt, and these are the client's own bytes.
+	if again := request.Body(); len(again) > 0 && &again[0] == &body[0] {
 		return body
 	}
 
 	sorted, err := sortParts(body, params["boundary"])
-	if err != nil { // if fasthttp cannot write the form, Body returns the text of that error
+	// When fasthttp can't rebuild the form, Body returns an error message instead.
+	if err != nil {
 		return body
 	}
 	return sorted
 }
 
-// sortParts sorts the parts of a form by their names, and keeps the order of those with the same name.
+// sortParts re-encodes a multipart form with its parts sorted by name. Parts with the same name keep their
+// order.
 func sortParts(body []byte, boundary string) ([]byte, error) {
 	parts, err := readParts(body, boundary)
 	if err != nil {
@@ -56,7 +59,6 @@ func sortParts(body []byte, boundary string) ([]byte, error) {
 	return sorted.Bytes(), err
 }
 
-// formPart is a field or a file of a form.
 type formPart struct {
 	name    string
 	header  textproto.MIMEHeader
