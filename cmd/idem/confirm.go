@@ -16,8 +16,8 @@ import (
 
 var errNotConfirmed = errors.New("nothing was changed")
 
-// confirm asks a question on the terminal. It returns nil if the answer is yes. Otherwise, or if
-// there is no terminal, it returns an error that wraps errNotConfirmed.
+// confirm asks a yes-or-no question on the terminal. Any answer but yes returns an error that wraps
+// errNotConfirmed, and so does the lack of a terminal.
 func confirm(cmd *cobra.Command, question string) error {
 	in, ok := cmd.InOrStdin().(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
@@ -25,6 +25,7 @@ func confirm(cmd *cobra.Command, question string) error {
 	}
 	_, _ = fmt.Fprint(cmd.ErrOrStderr(), admin.Printable(question), " [y/N] ")
 	answer := make(chan string, 1)
+	// Read in a goroutine, so that Ctrl-C can interrupt the prompt.
 	go func() {
 		line, _ := bufio.NewReader(in).ReadString('\n')
 		answer <- strings.ToLower(strings.TrimSpace(line))

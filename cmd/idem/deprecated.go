@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// rewriteSingleDashFlags rewrites the flags of `idem serve` that have one dash, such as -listen. It leaves their values alone.
+// rewriteSingleDashFlags keeps older command lines such as "idem serve -listen :8080" working, by adding
+// the second dash that cobra requires. It skips the flags' values, which may also begin with a dash.
 func rewriteSingleDashFlags(args []string) []string {
 	if len(args) == 0 || args[0] != "serve" {
 		return args

@@ -61,7 +61,8 @@ anything needs to change, it prints instructions below the table and exits with 
 	return cmd
 }
 
-// addUnsupportedGuarantees adds a problem for each of the named guarantees that the store does not have.
+// addUnsupportedGuarantees reports a problem for each guarantee that --guarantee asked for but the store
+// doesn't support. Otherwise, doctor would omit it and pass.
 func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
@@ -72,7 +73,7 @@ func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	}
 }
 
-// healthJSON is the result of doctor in the form that --json prints.
+// healthJSON is the output of "idem doctor --json".
 type healthJSON struct {
 	Version      string               `json:"version"`
 	Store        string               `json:"store"`
@@ -103,7 +104,7 @@ func toHealthJSON(h *admin.Health) healthJSON {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// showHealth prints the result of doctor for people: a table, and below it the advice.
+// showHealth prints doctor's results as a table, followed by each piece of advice once.
 func showHealth(out io.Writer, h *admin.Health) {
 	t := newTable(out)
 	t.AppendRow(table.Row{"version", version()})

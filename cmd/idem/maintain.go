@@ -124,7 +124,7 @@ interrupt it at any time.`,
 	setRunWithStore(cmd, nil, func(cmd *cobra.Command, _ []string, s *admin.Store) error {
 		progress := func(int) {}
 		if file, ok := cmd.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(file.Fd())) {
-			bar := progressbar.NewOptions(-1, // the number of records is not known in advance
+			bar := progressbar.NewOptions(-1, // the total isn't known in advance
 				progressbar.OptionSetWriter(file), progressbar.OptionSetDescription("deleting"), progressbar.OptionShowCount(),
 				progressbar.OptionShowIts(), progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(100*time.Millisecond))
 			defer func() { _ = bar.Finish() }()
@@ -135,7 +135,8 @@ interrupt it at any time.`,
 	return cmd
 }
 
-// purge deletes and erases what has expired, and prints the numbers.
+// purge deletes expired records, erases expired results from tombstones, and prints how many of each there
+// were.
 func purge(cmd *cobra.Command, s *admin.Store, scan bool, progress func(int)) error {
 	count := func(n int, noun string) string {
 		return humanize.Comma(int64(n)) + " " + english.PluralWord(n, noun, "")

@@ -13,12 +13,11 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// storeEnvVar is the environment variable with the URL of the store. A URL in the environment
-// is safer than in a flag, because all users of a machine can read the command lines of its
-// processes.
+// storeEnvVar holds the store's URL. It's safer than --store for a URL with a password, because any user on
+// the machine can read a process's command line.
 const storeEnvVar = "IDEM_STORE"
 
-// addStoreFlag adds --store, and returns a function that returns the URL.
+// addStoreFlag adds --store. The returned function yields its value, falling back to the environment.
 func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store's URL: %s (default $%s)", stores.Forms, storeEnvVar))
 	return func() (string, error) {
@@ -32,15 +31,16 @@ func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 	}
 }
 
-// setRunWithStore makes a command run f with the store that the flag --store selects. Changes to
-// records are logged to the standard error, and to the file that auditLog names.
+// setRunWithStore makes cmd open the store that --store selects and pass it to f. Changes to records are
+// logged to standard error and, if auditLog names a file, to that file too.
 func setRunWithStore(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, s *admin.Store) error) {
 	setRunWithDriver(cmd, auditLog, func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error {
 		return f(cmd, args, admin.New(d, admin.LogTo(log)))
 	})
 }
 
-// setRunWithDriver is like setRunWithStore, but f gets the driver of the store.
+// setRunWithDriver makes cmd open the audit log and the store, and pass the bare driver to f. Most commands
+// use setRunWithStore instead.
 func setRunWithDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error) {
 	address := addStoreFlag(cmd)
 	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, args []string) error {
@@ -54,7 +54,7 @@ func setRunWithDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Co
 			if err != nil {
 				return fmt.Errorf("nothing was changed because the audit log cannot be opened: %w", err)
 			}
-			defer func() { _ = file.Close() }() // writes are not buffered, so Close loses nothing
+			defer func() { _ = file.Close() }() // writes are unbuffered, so Close can't lose any
 			log = io.MultiWriter(log, file)
 		}
 		store, err := stores.Open(cmd.Context(), url, stores.Options{Existing: true})

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// timeoutRequestBody is a request body whose reads fail if the client sends nothing within readTimeout.
+// timeoutRequestBody fails a read if the client sends nothing for readTimeout. The deadline is renewed on
+// each read, so a slow upload succeeds as long as it makes progress.
 type timeoutRequestBody struct {
 	io.ReadCloser
 
@@ -20,14 +21,17 @@ type timeoutRequestBody struct {
 
 func newTimeoutRequestBody(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *requestState) *timeoutRequestBody {
 	u := &timeoutRequestBody{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, state: c}
-	// The deadline is set now, because net/http reads the body before it responds, even if the request is refused unread.
+	// Set a deadline before the first Read, because net/http drains the body before responding, even if the
+	// request is refused unread.
 	u.setDeadline(time.Now().Add(limit))
 	return u
 }
 
 // Read implements [io.Reader].
 func (u *timeoutRequestBody) Read(p []byte) (int, error) {
-	if u.readEnded { // net/http now reads only to detect a disconnect; a deadline would cancel the request
+	// Once the body ends, net/http reads only to detect a disconnect, and a deadline would cancel the
+	// request.
+	if u.readEnded {
 		return u.ReadCloser.Read(p)
 	}
 	u.setDeadline(time.Now().Add(u.readTimeout))
@@ -46,21 +50,22 @@ func (u *timeoutRequestBody) setDeadline(t time.Time) {
 	_ = u.conn.SetReadDeadline(t) // fails only if the connection is closed
 }
 
-// uploadHasStalled reports whether the client has stopped sending the body of r.
+// uploadHasStalled reports whether reading r's body timed out, which is the client's fault rather than the
+// service's.
 func uploadHasStalled(r *http.Request) bool {
 	c := requestStateFrom(r.Context())
 	return c != nil && c.uploadStalled.Load()
 }
 
-// timeoutResponseWriter is a response writer whose writes fail if they take longer than writeTimeout. Without that timeout, a
-// client that stops reading would block the handler, and the key of its request would stay claimed.
+// timeoutResponseWriter fails any write that takes longer than writeTimeout. Otherwise, a client that stops
+// reading would block the handler and keep its key claimed.
 type timeoutResponseWriter struct {
 	http.ResponseWriter
 
 	writeTimeout time.Duration
 }
 
-// Unwrap gives [http.ResponseController] access to the connection.
+// Unwrap lets [http.ResponseController] reach the connection.
 func (w timeoutResponseWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // Write implements [http.ResponseWriter].
@@ -70,7 +75,7 @@ func (w timeoutResponseWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-// FlushError sends the buffered part of the response. [http.ResponseController] calls it.
+// FlushError applies the write timeout to flushes too. [http.ResponseController] calls it.
 func (w timeoutResponseWriter) FlushError() error {
 	w.setDeadline(time.Now().Add(w.writeTimeout))
 	defer w.setDeadline(time.Time{})

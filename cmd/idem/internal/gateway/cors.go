@@ -17,20 +17,21 @@ const (
 	exposeHeadersHeader    = "Access-Control-Expose-Headers"
 	requestHeadersHeader   = "Access-Control-Request-Headers"
 
-	// exposedHeaderNames are the headers that a script in a browser must be able to read in order to retry requests.
+	// exposedHeaderNames are the headers that a browser script must be able to read to retry correctly.
 	exposedHeaderNames = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
 
 	maxCORSGrants = 10000
 )
 
-// cors lets pages on other origins read the responses that the gateway sends in place of the
-// service. The service alone decides which origins are allowed. A nil *cors changes no header.
+// cors lets browsers read the replays and errors that the gateway sends without asking the service. The
+// service still decides which origins are allowed, and cors remembers its answers. A nil *cors changes no
+// headers.
 type cors struct {
 	mu     sync.Mutex
-	grants map[[sha256.Size]byte]corsGrant // by origin, host and path
+	grants map[[sha256.Size]byte]corsGrant // by origin, host, and path
 }
 
-// corsGrant is what the service has allowed an origin to do.
+// corsGrant records what the service allowed an origin to do.
 type corsGrant struct{ allowsOrigin, allowsCredentials bool }
 
 func parseCORSGrant(response http.Header, origin string) corsGrant {
@@ -41,7 +42,7 @@ func parseCORSGrant(response http.Header, origin string) corsGrant {
 	}
 }
 
-// write adds the grant to the header of a response.
+// write replaces the response's CORS headers with those that g allows for origin.
 func (g corsGrant) write(response http.Header, origin string) {
 	response.Del(allowOriginHeader)
 	response.Del(allowCredentialsHeader)
@@ -55,8 +56,8 @@ func (g corsGrant) write(response http.Header, origin string) {
 	}
 }
 
-// rewritePreflight takes the key header out of a preflight request. The gateway allows that header itself,
-// so the service need not know it.
+// rewritePreflight removes Idempotency-Key from the headers that a preflight request asks about. The
+// gateway allows that header itself, so the service doesn't need to know about it.
 func (c *cors) rewritePreflight(out *http.Request) {
 	if c == nil || out.Method != http.MethodOptions {
 		return
@@ -69,8 +70,8 @@ func (c *cors) rewritePreflight(out *http.Request) {
 	}
 }
 
-// extendResponse remembers the CORS access that a response of the service grants, and adds the gateway's headers to those
-// that the response allows or exposes.
+// extendResponse remembers what the service's response allows, and adds idem's headers to its allowed or
+// exposed list.
 func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtectedMethod(r.Method) {
@@ -78,7 +79,8 @@ func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	}
 
 	g := parseCORSGrant(res.Header, origin)
-	if g.allowsOrigin || res.StatusCode < http.StatusBadRequest { // error pages often lack the CORS headers
+	// Error pages often lack CORS headers, so don't take one as a refusal.
+	if g.allowsOrigin || res.StatusCode < http.StatusBadRequest {
 		c.storeGrant(r, g)
 	}
 	switch {
@@ -89,7 +91,7 @@ func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	}
 }
 
-// adaptReplay adapts the header of a stored response that was not made for the origin of r.
+// adaptReplay fixes the CORS headers of a stored response that was first sent to a different origin.
 func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || parseCORSGrant(response, origin).allowsOrigin {
@@ -99,8 +101,8 @@ func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	g.write(response, origin)
 }
 
-// addProblemHeaders adds CORS headers to an error response that the gateway generates itself, and that therefore contains
-// no data of the service.
+// addProblemHeaders adds CORS headers to the gateway's own error responses. These contain none of the
+// service's data, so it's safe to assume a grant that this instance didn't see.
 func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" {
@@ -108,8 +110,8 @@ func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	}
 
 	g, known := c.loadGrant(r)
-	// A browser sends these requests only if the service has accepted a preflight request. The preflight request may have
-	// passed through another instance of the gateway.
+	// A browser sends such a request only after the service accepted its preflight, which may have gone
+	// through another gateway instance.
 	preflighted := r.Header.Get(idemhttp.DefaultKeyHeader) != "" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	if !known && preflighted {
 		g = corsGrant{allowsOrigin: true, allowsCredentials: true}
@@ -135,8 +137,8 @@ func (c *cors) loadGrant(r *http.Request) (g corsGrant, known bool) {
 	return g, known
 }
 
-// grantKey returns the key of r in cors.grants. The key is the same for an incoming request and its outgoing copy, which
-// keeps RequestURI.
+// grantKey returns r's key in cors.grants. It uses RequestURI, which stays the same in the proxy's outgoing
+// copy of the request.
 func grantKey(r *http.Request) [sha256.Size]byte {
 	path, _, _ := strings.Cut(r.RequestURI, "?")
 	return sha256.Sum256([]byte(r.Header.Get("Origin") + "\n" + r.Host + "\n" + path))

@@ -10,10 +10,10 @@ import (
 	"sync"
 )
 
-// forwardingHeaders tell the service where a request comes from. Any client can forge them.
+// forwardingHeaders tell the service where a request came from. Any client can forge them, so they're
+// passed on only from trusted proxies.
 var forwardingHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
 
-// trustedProxies are the load balancers whose forwarding headers are passed on.
 type trustedProxies struct {
 	networks []netip.Prefix
 	logger   *slog.Logger
@@ -36,7 +36,8 @@ func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies,
 	return t, nil
 }
 
-// setForwardingHeaders sets the forwarding headers of the outgoing request.
+// setForwardingHeaders tells the service who the client is. It keeps the incoming headers only if they came
+// from a trusted proxy, and warns once otherwise, in case a load balancer is missing from the list.
 func (t *trustedProxies) setForwardingHeaders(p *httputil.ProxyRequest) {
 	p.SetXForwarded()
 	for _, name := range forwardingHeaders {

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// timeoutStore is a driver that limits how long a client waits for each Claim, Complete and Release. If the store does not
-// respond in time, timeoutStore cancels the context of the client's request. The engine then returns, and finishes its work in
-// the background. A deadline on that context cannot be used instead, because it would also count the time that the service needs.
+// timeoutStore limits how long a client waits for each Claim, Complete, and Release. If the store is too
+// slow, it cancels the request's context, so the engine returns and finishes its work in the background. A
+// deadline on that context wouldn't do, because it would also count the time spent in the service.
 type timeoutStore struct {
 	driver.Driver
 
@@ -18,7 +18,7 @@ type timeoutStore struct {
 	logger  *slog.Logger
 }
 
-// Unwrap returns the driver, so that [driver.As] finds its optional interfaces.
+// Unwrap lets [driver.As] find the underlying driver's optional interfaces.
 func (s *timeoutStore) Unwrap() driver.Driver { return s.Driver }
 
 // Claim implements [driver.Driver].

@@ -11,26 +11,27 @@ import (
 
 var errDraining = errors.New("the gateway is shutting down")
 
-// streamCloser closes a GET request when the gateway begins to drain, if the request turns out to be a stream of server-sent
-// events. The drain does not wait for an event stream, because the stream never ends, has no key, and is reopened by its client.
+// streamCloser ends a stream of server-sent events when the gateway starts shutting down. Waiting for one
+// would be pointless, because it never ends, has no key, and is reopened by its client.
 type streamCloser struct {
 	draining    context.Context //nolint:containedctx // see [Gateway]
 	closeStream func()
-	unregister  func() bool // keeps the drain from calling closeStream; nil if closeStream is not registered
+	unregister  func() bool // cancels the pending closeStream call, or is nil if there is none
 }
 
 type streamCloserKey struct{}
 
-// streamCloserFrom returns the streamCloser in the context of a GET request, or nil for other requests.
+// streamCloserFrom returns nil unless ctx belongs to a GET request.
 func streamCloserFrom(ctx context.Context) *streamCloser {
 	s, _ := ctx.Value(streamCloserKey{}).(*streamCloser)
 	return s
 }
 
-// finalWriteTimeout is how long a client may take to read the remaining data after the drain has closed its event stream.
+// finalWriteTimeout is how long a client has to read what's left of an event stream that was closed for
+// shutdown.
 const finalWriteTimeout = time.Second
 
-// endStreamsOnDrain returns a handler that ends the event streams of GET requests when the drain begins.
+// endStreamsOnDrain wraps proxy so that open event streams don't hold up a shutdown.
 func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
@@ -43,14 +44,16 @@ func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(finalWriteTimeout)) // fails only if the connection is closed
 			cancel(errDraining)
 		}}
-		s.setCloseOnDrain(isEventStream(r.Header.Get("Accept"))) // some services send the header only with the first event
+		// Go by the Accept header until the response arrives, because some services send no headers until
+		// the first event.
+		s.setCloseOnDrain(isEventStream(r.Header.Get("Accept")))
 		defer s.setCloseOnDrain(false)
 		proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, streamCloserKey{}, s)))
 	})
 }
 
-// handleResponse checks whether the service has responded with an event stream. Only then does the drain close the request. s may
-// be nil.
+// handleResponse settles whether the request is an event stream, now that the service responded. Any other
+// response is allowed to finish during a shutdown. s may be nil.
 func (s *streamCloser) handleResponse(res *http.Response) {
 	if s == nil {
 		return
@@ -77,7 +80,8 @@ func isEventStream(mediaType string) bool {
 	return kind == "text/event-stream"
 }
 
-// eventStreamBody is the body of an event stream. At the drain, it ends as if the service had ended it.
+// eventStreamBody turns the error from a shutdown into io.EOF, so that the client sees the stream end
+// normally.
 type eventStreamBody struct {
 	io.ReadCloser
 

@@ -12,24 +12,25 @@ import (
 	"time"
 )
 
-// upstreamError says what has happened to a request to which the service has not responded.
+// upstreamError explains why the gateway got no response from the service behind it, such as a timeout or a
+// failed connection.
 type upstreamError struct{ kind, text string }
 
 func (e *upstreamError) Error() string { return e.text }
 
-// ErrorType returns the label of the error in metrics.
+// ErrorType returns the error's label in metrics.
 func (e *upstreamError) ErrorType() string { return e.kind }
 
 var (
-	// errUpstreamTimeout means that the request was cancelled because the service sent nothing for too long.
+	// errUpstreamTimeout means that the request was canceled because the service was silent for too long.
 	errUpstreamTimeout = &upstreamError{"upstream_timeout", "timed out waiting for the upstream"}
 	// errUpstreamUnreachable means that the request was never sent, because the connection or its TLS handshake failed.
 	errUpstreamUnreachable = &upstreamError{"upstream_unreached", "upstream unreachable"}
-	// errUpstreamConnBroken means that the service may have read the request.
+	// errUpstreamConnBroken means that the connection failed after the service may have read the request.
 	errUpstreamConnBroken = &upstreamError{"upstream_broken", "upstream connection ended without a valid response"}
 )
 
-// causedError is an [upstreamError] with the error of the transport.
+// causedError pairs an [upstreamError] with the transport error behind it, so that errors.Is matches both.
 type causedError struct {
 	*upstreamError
 
@@ -40,8 +41,8 @@ func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
 
 func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
 
-// idleTimeoutTransport is a transport that cancels a request if the service neither reads more of the request nor sends more of
-// the response within idleTimeout. The time to open a connection does not count.
+// idleTimeoutTransport cancels a request if the service goes idleTimeout without reading more of the
+// request or sending more of the response. Time spent connecting doesn't count.
 type idleTimeoutTransport struct {
 	http.RoundTripper
 
@@ -71,24 +72,27 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 		return nil, errUpstreamTimeout
 	case err != nil:
 		cancel(nil)
-		// A dial can also fail after GotConn: the transport replaces an idle connection that it could not write to.
+		// A dial can fail even after GotConn, when the transport replaces an idle connection that it
+		// couldn't write to.
 		if op, ok := errors.AsType[*net.OpError](err); !connected.Load() || ok && op.Op == "dial" {
 			return nil, &causedError{errUpstreamUnreachable, err}
 		}
 		return nil, &causedError{errUpstreamConnBroken, err}
-	case res.StatusCode != http.StatusSwitchingProtocols: // otherwise the body is the connection itself
+	// After a 101, the body is the connection itself, so it must not be wrapped.
+	case res.StatusCode != http.StatusSwitchingProtocols:
 		res.Body = &timeoutResponseBody{res.Body, timer, t.idleTimeout, cancel}
 	}
 	return res, nil
 }
 
-// timerResettingBody is a request body that restarts the timer whenever a part of it is sent, until the response begins.
+// timerResettingBody restarts the idle timer each time part of the request body is sent, so that a long
+// upload doesn't time out. It stops once the response begins.
 type timerResettingBody struct {
 	io.ReadCloser
 
 	timer               *time.Timer
 	idleTimeout         time.Duration
-	bodyHasReadDeadline bool // the body is a [timeoutRequestBody], which has a read deadline, or is in memory
+	bodyHasReadDeadline bool // the body is a [timeoutRequestBody] or is in memory, so Read can't block forever
 
 	mu      sync.Mutex
 	stopped bool
@@ -96,8 +100,8 @@ type timerResettingBody struct {
 
 // Read implements [io.Reader].
 func (b *timerResettingBody) Read(p []byte) (int, error) {
-	// The timer would fire just before the read deadline of the body. HTTP/2 does not wait for this read, so the service would
-	// be blamed for a client that stalls.
+	// Pause the timer, or it would fire just before the body's own read deadline. HTTP/2 doesn't wait for
+	// this read, so the service would be blamed for a client that stalled.
 	if b.bodyHasReadDeadline {
 		b.pauseTimer()
 	}
@@ -128,7 +132,8 @@ func (b *timerResettingBody) stopTimer() {
 	b.timer.Stop()
 }
 
-// timeoutResponseBody is a response body that cancels its request if a Read takes longer than readTimeout.
+// timeoutResponseBody cancels the request if the service stalls for readTimeout partway through its
+// response.
 type timeoutResponseBody struct {
 	io.ReadCloser
 
