@@ -14,7 +14,7 @@ import (
 
 const (
 	probeBurstTimeout = time.Second
-	probeInterval     = wait.ReplyTimeout // the minimum time between the starts of two probes
+	probeInterval     = wait.ReplyTimeout // the minimum time between the starts of two probes of one size
 	largeProbeBackoff = wait.Longest      // the minimum time between large probes, if the last one got no reply
 )
 
@@ -31,9 +31,9 @@ var (
 // usually do too, and each retry would wait on another of them until the lease expired. The probe sends a
 // burst of harmless reads instead, so that they all time out together and the client closes them.
 //
-// Probes start at most every 5 seconds. A hung claim or read gets a small one, while a renewal, outcome, or
-// release gets a large one. If a large probe gets no reply at all, the store itself is probably slow or
-// down, so only small ones are sent for the next minute.
+// A hung claim or read gets a small probe, while a renewal, outcome, or release gets a large one. Each size
+// starts at most every 5 seconds. If a large probe gets no reply at all, the store itself is probably slow
+// or down, so only small ones are sent for the next minute.
 type deadConnProbe struct {
 	inspector driver.Inspector // nil: the driver has no harmless request
 

@@ -20,7 +20,7 @@ func ScheduledPause(lease time.Duration, attempt int) time.Duration {
 }
 
 // backoffForKey returns how long a key waits after its last claim. A failed reconciliation doesn't count as
-// an attempt, so the wait for an unknown outcome grows with the key's age instead.
+// an attempt, so the wait for an unknown outcome also grows with the key's age.
 func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {
