@@ -34,12 +34,11 @@ func RefuseBesideTransaction(ctx context.Context, _ *pgx.Conn) (keep bool, err e
 var errOutsideTransaction = errs.Wrapf(driver.ErrInvalid, "idempgx: statement was sent to the pool although its context has a transaction; "+
 	"use idempgx.Tx(ctx)")
 
-// withoutCallerTx returns the context in which the store takes a connection for itself. The context hides the caller's
-// transaction from [RefuseBesideTransaction], because the store may need a second connection while a transaction is open, for
-// example for a nested AtLeastOnce call.
+// withoutCallerTx exempts the store's own connections from [RefuseBesideTransaction]. The store may
+// legitimately need a second connection while a transaction is open, such as for a nested AtLeastOnce call.
 func withoutCallerTx(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
 
-// storeConnector acquires the connections that the store uses through database/sql, with [withoutCallerTx].
+// storeConnector applies [withoutCallerTx] to the connections that the store takes through database/sql.
 type storeConnector struct{ sqldriver.Connector }
 
 func (c storeConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {

@@ -9,17 +9,19 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// txState is what the store knows about one of its transactions, including the savepoints.
+// txState is shared by a transaction and all of its savepoints.
 type txState struct {
-	// conflicted means that a statement has met a deadlock or a serialization failure. The store then repeats a function
-	// that fails, even if the function's error does not show the conflict, as is the case with an http.Handler.
+	// conflicted is set once a statement hits a deadlock or serialization failure. The store then reruns a
+	// failed function even if its error hides the conflict, as an http.Handler's does.
 	conflicted atomic.Bool
 
-	endedByBatch     atomic.Bool // a batch has ended the transaction; see [endedTx]
-	usedLargeObjects atomic.Bool // the function has called LargeObjects, which bypasses conflictTrackingTx, so pgx's own Commit must be used
+	endedByBatch atomic.Bool // see [endedTx]
+	// Large objects bypass conflictTrackingTx, so once the function uses them, only pgx's own Commit may
+	// end the transaction.
+	usedLargeObjects atomic.Bool
 }
 
-// noteConflict sets conflicted if err is a deadlock or a serialization failure. It returns err unchanged.
+// noteConflict remembers a deadlock or serialization failure, and returns err unchanged.
 func (w *txState) noteConflict(err error) error {
 	const serializationFailure, deadlock = "40001", "40P01"
 	if err == nil {
@@ -32,14 +34,16 @@ func (w *txState) noteConflict(err error) error {
 	return err
 }
 
-// conflictTrackingTx is a transaction, or one of its savepoints, whose errors are passed to [txState.noteConflict].
+// conflictTrackingTx wraps a transaction or savepoint to notice conflicts, even if the function swallows
+// their errors.
 type conflictTrackingTx struct {
 	pgx.Tx
 
 	state *txState
 }
 
-// statementTarget returns the transaction to send statements to: pgx's, or an [endedTx] after a batch has committed.
+// statementTarget returns pgx's transaction, or an [endedTx] that rejects everything once a batch committed
+// it.
 func (t conflictTrackingTx) statementTarget() pgx.Tx {
 	if t.state.endedByBatch.Load() {
 		return endedTx{t.Tx}
@@ -58,7 +62,8 @@ func (t conflictTrackingTx) Prepare(ctx context.Context, name, text string) (*pg
 }
 
 func (t conflictTrackingTx) LargeObjects() pgx.LargeObjects {
-	// pgx.LargeObjects is a struct whose methods cannot be made to fail, and they would use another caller's connection.
+	// Panic because pgx.LargeObjects is a struct whose methods can't be made to fail, and they would use a
+	// connection that now belongs to another caller.
 	if t.state.endedByBatch.Load() {
 		panic("idempgx: LargeObjects called after the transaction ended; use it only before your function returns")
 	}
@@ -121,5 +126,5 @@ type conflictTrackingBatch struct {
 	state *txState
 }
 
-// Close returns the first error of the batch.
+// Close sees any conflict in the batch, because pgx returns the batch's first error here.
 func (b conflictTrackingBatch) Close() error { return b.state.noteConflict(b.BatchResults.Close()) }

@@ -8,9 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// endedTx fails with pgx.ErrTxClosed, as a closed transaction of pgx does. pgx does not notice a COMMIT in a batch, so it
-// would send the statements that a function runs after the commit over a connection that another caller has acquired by
-// then.
+// endedTx rejects every statement with pgx.ErrTxClosed. pgx doesn't notice a COMMIT inside a batch, so it
+// would otherwise send a function's late statements over a connection that now belongs to another caller.
 type endedTx struct{ pgx.Tx }
 
 func (endedTx) Begin(context.Context) (pgx.Tx, error) { return nil, pgx.ErrTxClosed }
@@ -39,8 +38,8 @@ func (endedTx) CopyFrom(context.Context, pgx.Identifier, []string, pgx.CopyFromS
 
 func (endedTx) SendBatch(context.Context, *pgx.Batch) pgx.BatchResults { return endedBatch{} }
 
-// endedRows is the result of a query on an [endedTx]. It embeds pgx.Rows so that it still compiles when pgx adds a method to that
-// interface. endedBatch embeds its interface for the same reason.
+// endedRows is the result of a query on an [endedTx]. Like endedBatch, it embeds pgx's interface so that it
+// still compiles if pgx adds a method.
 type endedRows struct{ pgx.Rows }
 
 func (endedRows) Close() {}

@@ -8,8 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// tracesBatches reports whether the tracer, which may be nil, is told of the statements in a batch. A multitracer.Tracer has the
-// methods of pgx.BatchTracer even if the tracers that it contains do not.
+// tracesBatches reports whether batching is safe for tracer, meaning that it's nil or sees batched
+// statements. A multitracer.Tracer implements pgx.BatchTracer even if the tracers inside it don't, so those
+// are checked too.
 func tracesBatches(tracer pgx.QueryTracer) bool {
 	if _, ok := tracer.(pgx.BatchTracer); !ok {
 		return tracer == nil
@@ -17,8 +18,8 @@ func tracesBatches(tracer pgx.QueryTracer) bool {
 	return !slices.ContainsFunc(innerTracers(tracer), func(inner pgx.QueryTracer) bool { return !tracesBatches(inner) })
 }
 
-// innerTracers returns the tracers of a multitracer.Tracer, or nil. A type assertion would miss a multitracer.Tracer that is
-// embedded in a tracer of the program, so innerTracers finds the exported field by reflection.
+// innerTracers returns the tracers inside a multitracer.Tracer, or nil. It uses reflection because a type
+// assertion would miss one that's embedded in the application's own tracer.
 func innerTracers(tracer pgx.QueryTracer) []pgx.QueryTracer {
 	multi := reflect.Indirect(reflect.ValueOf(tracer))
 	if multi.Kind() != reflect.Struct {
@@ -36,7 +37,8 @@ func innerTracers(tracer pgx.QueryTracer) []pgx.QueryTracer {
 	return tracers
 }
 
-// traceRelease tells the tracer of the pool that an acquired connection is no longer held. pgxpool does not do that in Hijack.
+// traceRelease tells the pool's tracer that a connection is no longer held, which pgxpool's Hijack doesn't
+// do.
 func (p nativePool) traceRelease(conn *pgx.Conn) {
 	if tracer, ok := p.pool.Config().ConnConfig.Tracer.(pgxpool.ReleaseTracer); ok {
 		tracer.TraceRelease(p.pool, pgxpool.TraceReleaseData{Conn: conn})

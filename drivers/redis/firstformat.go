@@ -10,14 +10,15 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Redis has no schema that tells whether a store ever held records of the first format, which the earliest versions of idem wrote.
-// So the keys are searched once, and the result is stored under the key firstFormatMarkerKey for all later processes.
+// Redis has no schema to show whether a store ever held first-format records, which the earliest versions
+// of idem wrote. The store therefore scans the keys once, and saves the result under firstFormatMarkerKey
+// for all later processes.
 const (
 	firstFormatMarkerKey = "first-format"
 	firstFormatFound     = "yes"
 	firstFormatAbsent    = "no"
 
-	firstFormatSearchDenied = "unsearchable" // the result in a process that may not scan; never stored
+	firstFormatSearchDenied = "unsearchable" // this process isn't allowed to scan; never stored
 )
 
 var (
@@ -25,9 +26,9 @@ var (
 	firstFormatMarkerScript = newScript("firstformat_note.lua")
 )
 
-// firstFormatSearch is the progress of the search for records of the first format.
+// firstFormatSearch tracks a scan for first-format records, which is spread over many calls.
 type firstFormatSearch struct {
-	result atomic.Pointer[string] // nil: not known yet
+	result atomic.Pointer[string] // nil until it's known
 
 	mu     sync.Mutex
 	cursor listCursor
@@ -40,7 +41,8 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	search := &s.firstFormatSearch
 	if search.result.Load() == nil && search.mu.TryLock() {
 		done := make(chan struct{})
-		go func() { // some clients ignore the context while a request hangs
+		// Search in a goroutine, because some clients ignore the context while a request hangs.
+		go func() {
 			defer close(done)
 			defer search.mu.Unlock()
 
@@ -75,8 +77,8 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Err != nil {
 		return false, probe.Err
 	}
-	// A process sets the marker before it rewrites a record of the first format. So the marker is read after the record: if the record
-	// has been rewritten by then, the marker is set.
+	// Read the marker after the record. A process sets the marker before it rewrites a first-format record,
+	// so if the probe saw a rewritten one, the marker is already set.
 	var found []string
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}
@@ -89,7 +91,8 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	case answer != "":
 		s.firstFormatSearch.result.Store(&answer)
 		return answer == firstFormatFound, nil
-	case r.State == driver.StateReleased: // a released record has no owner in any format, so the missing owner proves nothing
+	// A released record has no owner in any format, so a missing owner proves nothing.
+	case r.State == driver.StateReleased:
 		return false, nil
 	}
 	return false, errors.New("idemredis: cannot determine the record's format: it has no owner field, " +
@@ -100,7 +103,7 @@ func isRefusedCommand(err error) bool {
 	return strings.Contains(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command")
 }
 
-// searchFirstFormat continues the search. It returns "" if there are more keys to look at.
+// searchFirstFormat scans the next batch of keys. It returns "" if the search isn't finished yet.
 func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 	if answer, err := s.getOrSetFirstFormatMarker(ctx); answer != "" || err != nil {
 		return answer, err
@@ -137,7 +140,7 @@ func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 	return s.getOrSetFirstFormatMarker(ctx, firstFormatAbsent)
 }
 
-// getOrSetFirstFormatMarker stores newValue in the marker, if one is given, and returns the value of the marker.
+// getOrSetFirstFormatMarker returns the marker's value, after storing newValue if one is given.
 func (s *Store) getOrSetFirstFormatMarker(ctx context.Context, newValue ...string) (string, error) {
 	reply := s.client.Do(ctx, firstFormatMarkerScript.evalCommand(s.prefix+firstFormatMarkerKey, newValue))[0]
 	return asString(reply.Value), reply.Err

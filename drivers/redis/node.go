@@ -13,19 +13,18 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// node is one server.
 type node struct {
 	addr    string
 	client  Client
 	info    map[string]string // the fields of INFO
-	infoErr error             // why the server refuses INFO, or nil
+	infoErr error             // why the server rejected INFO, or nil
 }
 
-// errMasterDown means that a part of a cluster's records cannot be read.
+// errMasterDown means that some of a cluster's records can't be read.
 var errMasterDown = errors.New("a cluster master is not responding, so its records cannot be read")
 
-// masters returns the servers that accept writes, sorted by their addresses. If some masters of a cluster do not answer,
-// it returns the others, and errMasterDown.
+// masters returns the servers that accept writes, sorted by address. If some of a cluster's masters don't
+// respond, it returns the others along with errMasterDown.
 func (s *Store) masters(ctx context.Context) ([]node, error) {
 	clients, err := s.client.Nodes(ctx)
 	if err != nil {
@@ -50,7 +49,7 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 		return nil, causes
 	}
 
-	// A node that is down may be a replica, or may have been replaced. Only the slots say whether it is needed.
+	// A node that's down may be a replica or already replaced, so it matters only if it owns slots.
 	owners, known := slotOwners(ctx, nodes[0].client)
 	nodes = slices.DeleteFunc(nodes, func(n node) bool {
 		return n.info["role"] != "master" && (n.infoErr == nil || !slices.Contains(owners, n.addr))
@@ -62,7 +61,8 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 	return nodes, nil
 }
 
-// inspectNode reads the INFO of a server. If the server forbids INFO, the error goes into the field infoErr instead.
+// inspectNode reads a server's INFO. A server that forbids INFO is still usable, so that error goes into
+// infoErr instead of being returned.
 func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	info, err := readInfo(ctx, c)
 	if isErrorKind(err, failure.Denied) || isErrorKind(err, failure.Wrong) {
@@ -71,8 +71,8 @@ func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	return node{addr: addr, client: c, info: info}, err
 }
 
-// slotOwners returns the addresses of the masters that have slots, as the cluster announces them. known is false if CLUSTER SLOTS
-// fails.
+// slotOwners returns the addresses of the masters that own slots, as the cluster advertises them. known is
+// false if CLUSTER SLOTS fails.
 func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	reply := c.Do(ctx, Command{"CLUSTER", "SLOTS"})[0]
 	for _, slots := range asList(reply.Value) { // the first slot, the last one, the master, and its replicas
@@ -85,7 +85,7 @@ func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	return slices.Compact(addrs), reply.Err == nil
 }
 
-// mastersFingerprint returns a string that changes when a master is replaced or restarted.
+// mastersFingerprint changes whenever a master is replaced or restarted, which tells a scan to start over.
 func mastersFingerprint(masters []node) string {
 	var b strings.Builder
 	for _, m := range masters {
@@ -94,8 +94,8 @@ func mastersFingerprint(masters []node) string {
 	return b.String()
 }
 
-// readInfo returns the fields of INFO that a store needs. It asks for one section at a time,
-// because Redis 6 accepts only one section per INFO command.
+// readInfo reads the INFO fields that the store needs. It sends one command per section, because Redis 6
+// doesn't accept more.
 func readInfo(ctx context.Context, c Client) (map[string]string, error) {
 	sections := [...]string{"server", "memory", "persistence", "replication"}
 	commands := make([]Command, len(sections))

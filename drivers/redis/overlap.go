@@ -42,10 +42,12 @@ func sameServer(a, b Client) bool {
 	return slices.ContainsFunc(a.Addrs(), func(addr string) bool { return slices.Contains(addrs, addr) })
 }
 
-// prefixExtensionCollides reports whether the part of a Redis key after the prefix can begin with s followed by a digit. That part
-// begins with the length of the scope, from 1 to [driver.MaxKeyPart], and a colon. s is the longer of two prefixes with
-// the shorter one cut off: "8:" for "idem:8:" and "idem:". A digit always follows s, because the store with the longer
-// prefix appends a scope length too.
+// prefixExtensionCollides reports whether two stores can produce the same Redis key when one prefix extends
+// the other by s. For "idem:" and "idem:8:", s is "8:", which looks like the start of a record with an
+// 8-byte scope.
+//
+// After its prefix, a key has the scope's length (1 to [driver.MaxKeyPart]) and a colon. A digit always
+// follows s, because the store with the longer prefix appends a length too.
 func prefixExtensionCollides(s string) bool {
 	digits, _, colon := strings.Cut(s, ":")
 	n, err := strconv.Atoi(digits)

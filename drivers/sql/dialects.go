@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// Dialect is a database system.
+// Dialect identifies a database system, for functions such as [Steps] that have no connection to detect it
+// from.
 type Dialect uint8
 
 // The supported database systems.
@@ -26,9 +27,9 @@ const (
 	MariaDB    Dialect = 4
 )
 
-// dialects lists the supported databases, in the order in which [queryDialect] tries to recognise a server. MySQL's version string
-// does not contain its name, so MySQL comes after PostgreSQL and MariaDB, which answer the same version query. If several entries
-// have the same name, the first one supplies the schema for that name.
+// dialects lists the supported databases in the order that [queryDialect] tries them. MySQL's version
+// string doesn't name it, so it must come after PostgreSQL and MariaDB, which accept the same version
+// query. If several entries share a name, the first one supplies the schema.
 var dialects = []struct {
 	name Dialect
 	spec *dialect.Dialect
@@ -48,7 +49,7 @@ func (d Dialect) String() string {
 	return "Dialect(" + strconv.Itoa(int(d)) + ")"
 }
 
-// definition returns the statements, the schema and the settings of the dialect, or nil if there is no such dialect.
+// definition returns nil for an unknown dialect.
 func (d Dialect) definition() *dialect.Dialect {
 	for _, known := range dialects {
 		if known.name == d {
@@ -58,9 +59,10 @@ func (d Dialect) definition() *dialect.Dialect {
 	return nil
 }
 
-// detectDialect returns the dialect of the server that db is connected to. It returns an error if the server is not supported.
+// detectDialect identifies the server that db is connected to, and fails if it's unsupported.
 func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
-	// While another process switches a new SQLite file to its write-ahead log, connecting fails without waiting.
+	// Retry while SQLite is busy, because connecting fails immediately if another process is switching a
+	// new file to its write-ahead log.
 	for budget := newRetryBudget(); ; {
 		d, err := queryDialect(ctx, db)
 		if err == nil || sqlite.Dialect.KindOf(err) != failure.Refused {
@@ -72,8 +74,8 @@ func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	}
 }
 
-// queryDialect sends the version query of each dialect until one succeeds, and returns the dialect of that version. If all queries
-// fail, it returns the first error.
+// queryDialect tries each dialect's version query until the server accepts one. If they all fail, it
+// returns the first error.
 func queryDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	var asked []string
 	var first error
@@ -94,7 +96,6 @@ func queryDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	return nil, first
 }
 
-// dialectForVersion returns the dialect of a server that answers the query with this version.
 func dialectForVersion(query, version string) (*dialect.Dialect, error) {
 	for _, known := range dialects {
 		if known.spec.VersionQuery != query {

@@ -9,17 +9,18 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// localClaims contains the running ExactlyOnce calls of this process, by their keys. A duplicate gets its result from here, so it
-// needs no connection. That is correct only if all calls use the same table; see [traits.TenantRouting].
+// localClaims tracks the ExactlyOnce calls that this store is running, so that their duplicates can be
+// turned away without using a connection. That's correct only if all calls use the same table (see
+// [traits.TenantRouting]).
 type localClaims struct {
 	mu    sync.Mutex
 	byKey map[driver.Key]*localClaim
 }
 
-// localClaim is the claim of one transaction, from before it is sent until the transaction has ended.
+// localClaim represents one transaction's claim, from just before it's sent until the transaction ends.
 type localClaim struct {
 	granted chan struct{} // closed when the claim is granted
-	ended   chan struct{} // closed when the transaction has ended
+	ended   chan struct{} // closed when the transaction ends
 
 	// These are set before granted is closed.
 	result            driver.ClaimResult
@@ -27,8 +28,9 @@ type localClaim struct {
 	estimatedLeaseEnd time.Time
 }
 
-// addOrAwaitOther returns a new entry if no other transaction of this process has claimed the key.
-// Otherwise it returns the entry of that transaction. While another call is claiming the key, it waits for the result.
+// addOrAwaitOther registers a claim on k and returns it as own, or returns other if a local transaction
+// already holds the key. If another call is still claiming the key, it waits to see whether that claim is
+// granted.
 func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, routing *traits.TenantRouting) (own, other *localClaim, err error) {
 	for !routing.Varies() {
 		l.mu.Lock()
@@ -60,7 +62,7 @@ func newLocalClaim() *localClaim {
 	return &localClaim{granted: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// remove deletes the claim c of the key k, and wakes the calls that wait for its transaction to end.
+// remove unregisters c and wakes any calls that are waiting for its transaction to end.
 func (l *localClaims) remove(k driver.Key, c *localClaim) {
 	l.mu.Lock()
 	if l.byKey[k] == c {
@@ -70,8 +72,8 @@ func (l *localClaims) remove(k driver.Key, c *localClaim) {
 	close(c.ended)
 }
 
-// resultIfInFlight returns the result for a duplicate while a transaction of this store is running the key. ok is false if
-// there is no such transaction.
+// resultIfInFlight returns a duplicate's result if one of this store's transactions is running the key. It
+// doesn't wait for a claim that's still undecided.
 func (l *localClaims) resultIfInFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
 	l.mu.Lock()
 	c := l.byKey[k]
@@ -87,7 +89,7 @@ func (l *localClaims) resultIfInFlight(k driver.Key, unit time.Duration) (res dr
 	}
 }
 
-// markGranted makes the granted claim visible to other calls of the key.
+// markGranted tells waiting duplicates that the key is in flight.
 func (c *localClaim) markGranted(res driver.ClaimResult, p *driver.ClaimParams) {
 	c.result = res
 	c.owner = p.Owner
@@ -95,8 +97,8 @@ func (c *localClaim) markGranted(res driver.ClaimResult, p *driver.ClaimParams) 
 	close(c.granted)
 }
 
-// inFlightResult returns the result for other claims of the key. A transaction has no lease, so LeaseLeft is an estimate: the time
-// that would remain if the requested lease had been granted.
+// inFlightResult builds the result for a duplicate. Transactions have no lease, so LeaseLeft is only an
+// estimate of what would remain of the requested one.
 func (c *localClaim) inFlightResult(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,

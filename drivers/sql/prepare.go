@@ -12,7 +12,6 @@ import (
 // preparedStatements holds the statements of one table that were prepared on one pool.
 type preparedStatements [stmt.Total]atomic.Pointer[sql.Stmt]
 
-// preparedFor returns the statements that were prepared for t on this pool.
 func (p *pool) preparedFor(t *table) *preparedStatements {
 	if t.isQualified() {
 		return &p.preparedQualified
@@ -20,8 +19,8 @@ func (p *pool) preparedFor(t *table) *preparedStatements {
 	return &p.prepared
 }
 
-// prepare returns the prepared statement, which database/sql prepares again on each connection that it uses. A caller
-// that holds a connection must not call prepare, which may need a second connection.
+// prepare prepares a statement once per pool, and database/sql then repeats that on each connection that
+// uses it. Don't call it while holding a connection, because it may need a second one.
 func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, error) {
 	slot := &p.preparedFor(t)[id]
 	if st := slot.Load(); st != nil {
@@ -32,7 +31,8 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 		return nil, err
 	}
 	if !slot.CompareAndSwap(nil, st) {
-		// Another call prepared the statement first. Close runs in the background, because its connection may now wait for a lock.
+		// Another call won the race. Close our copy in the background, because its connection may now be
+		// waiting for a lock.
 		go func() { _ = st.Close() }()
 		return slot.Load(), nil
 	}
@@ -43,18 +43,18 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 // the function may change the search path.
 func (db *database) completionTable() *table { return cmp.Or(db.qualifiedTable.Load(), db.table) }
 
-// txStatementsPrepared reports whether the statements of a transaction are prepared on p, or need no preparation.
 func (db *database) txStatementsPrepared(p *pool) bool {
 	return db.config.unprepared || db.config.isPgx ||
 		p.preparedFor(db.table)[stmt.ClaimExisting].Load() != nil && p.preparedFor(db.completionTable())[stmt.Complete].Load() != nil
 }
 
-// prepareTxStatements prepares the statements of a transaction before it begins.
+// prepareTxStatements prepares a transaction's statements before it begins, because preparing them later
+// could need a second connection.
 func (db *database) prepareTxStatements(ctx context.Context, p *pool) error {
 	if db.txStatementsPrepared(p) {
 		return nil
 	}
-	c, err := p.conns.Reserve(ctx) // the pool chooses the connections
+	c, err := p.conns.Reserve(ctx) // reserve only a slot, since database/sql picks the connections
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// Some versions of MariaDB return "5.5.5-" before their version, for old replicas.
+// Some MariaDB versions prefix their version with "5.5.5-" for the sake of old replicas.
 var versionNumberPattern = regexp.MustCompile(`^(?:PostgreSQL |5\.5\.5-)?(\d+)(?:\.(\d+))?`)
 
 // CheckVersion returns an error if the server is too old.

@@ -5,18 +5,19 @@ import (
 	rules "github.com/idem-go/idem/internal/record"
 )
 
-// Verdict says what an existing record means for a claim. A verdict either holds the result to return to the caller, or
-// allows the claim to take over the key.
+// Verdict is what an existing record means for a claim. It either holds the result to return, such as a
+// stored outcome, or allows the claim to take over the key.
 type Verdict struct {
 	Result driver.ClaimResult // if the Decision is 0, the claim may take over the key
 
-	State            driver.State // of the record; if it is [rules.Free], a new generation begins
-	OtherFingerprint bool         // the claim has another fingerprint, so it gets the key only if no step has finished
+	State            driver.State // the record's state; [rules.Free] starts a new generation
+	OtherFingerprint bool         // the request differs, so it gets the key only if no step finished
 	From, Until      int64        // the claim may take over the key while From < now <= Until
 }
 
-// EvaluateClaim evaluates a claim of a key that has a record. It does not grant the claim: the statement that takes over the
-// key checks again that the record has not changed, and that the current time is within the verdict's bounds.
+// EvaluateClaim decides what a claim may do with an existing record. It doesn't grant the claim, because
+// the record may already be stale. The takeover statement rechecks the record, and that the time is within
+// the verdict's bounds.
 func EvaluateClaim(r *Record, p *driver.ClaimParams) (Verdict, error) {
 	if err := r.CheckFor(p.Format); err != nil {
 		return Verdict{}, err
@@ -36,7 +37,8 @@ func EvaluateClaim(r *Record, p *driver.ClaimParams) (Verdict, error) {
 	return v, nil
 }
 
-// EvaluateClaimWithSteps returns the result of a claim with another fingerprint, given that a step of the key has finished.
+// EvaluateClaimWithSteps decides a claim with a different fingerprint, once the caller finds that one of
+// the key's steps finished.
 func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	seen, c := r.Decoded()
 	seen.HasSteps = true
@@ -44,7 +46,9 @@ func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResul
 	return claimed.Answer, err
 }
 
-// StateAndPeriod returns the state of a record without a current lease. The record has that state while from < now <= until.
+// StateAndPeriod returns the state of a record that has no live lease, and the period (from < now <= until)
+// in which that state holds. Time alone can change the state, so a write that depends on it must check the
+// period.
 func (r *Record) StateAndPeriod() (state driver.State, from, until int64) {
 	seen, c := r.Decoded()
 	state, end := seen.StateAt(c)

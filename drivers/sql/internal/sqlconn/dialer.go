@@ -8,21 +8,24 @@ import (
 	"github.com/idem-go/idem/internal/sockets"
 )
 
-// Dialer opens the connections of a store that was opened by its URL.
+// Dialer opens connections for a store that was opened by URL, which lets the watchdog observe their
+// sockets.
 type Dialer struct {
 	sockets.Watched
 
-	Connector sqldriver.Connector // opens connections that no pool counts
+	Connector sqldriver.Connector // opens connections outside any pool
 }
 
-// watchSockets reports each socket of d that waits too long for a reply to the watchdog, even if the user sent the statement.
+// watchSockets alerts the watchdog whenever one of d's sockets waits too long for a reply, even to one of
+// the user's statements.
 func (w *watchdog) watchSockets(d *Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
 		w.addStalled(context.Background(), &stalledSocket{Wait: silent, dialer: d})
 	})
 }
 
-// stalledSocket is the [stalledWait] of a socket. Its statement is unknown, so it cannot be matched to a session by text or age.
+// stalledSocket is a [stalledWait] that was noticed on the socket itself. Its statement is unknown, so it
+// can't be matched to a session by text or age.
 type stalledSocket struct {
 	*sockets.Wait
 
@@ -36,7 +39,8 @@ func (s *stalledSocket) isConnDead(report *sessionReport) bool {
 	case report.startedAt.Before(s.Since()):
 		return false
 	case report.err != nil:
-		// The session check has failed, so only the time without traffic decides. SilentFor counts an error from the server as traffic.
+		// Without a session check, all we can go by is how long the server has been silent. Even an error
+		// from it counts as traffic.
 		return min(time.Since(s.Since()), s.dialer.Sockets.SilentFor()) >= s.dialer.Timeout
 	}
 	return len(report.activeSessions(func(running Session) bool { return running.SameUser })) == 0

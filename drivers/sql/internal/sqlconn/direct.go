@@ -10,8 +10,8 @@ import (
 	"io"
 )
 
-// The types of this file give statements to the Go driver directly. database/sql would start a goroutine for each query, to
-// watch a context that the driver watches too.
+// The types in this file pass statements straight to the Go driver. Going through database/sql would start
+// a goroutine for each query, just to watch a context that the driver already watches.
 
 // preparedStmtRunner runs one prepared statement on its connection. Its methods ignore their text argument.
 type preparedStmtRunner struct {
@@ -37,7 +37,7 @@ func (p preparedStmtRunner) Query(ctx context.Context, _ string, args []any, row
 	})
 }
 
-// pgxTextRunner sends the text of a statement on a connection. It is for pgx, which prepares and caches statements itself.
+// pgxTextRunner sends statements as text, because pgx prepares and caches them itself.
 type pgxTextRunner struct{ conn *sql.Conn }
 
 func (t pgxTextRunner) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {
@@ -56,13 +56,13 @@ func (t pgxTextRunner) Query(ctx context.Context, text string, args []any, row f
 		}
 		return readRows(rows, row)
 	})
-	if errors.Is(err, sqldriver.ErrSkip) { // a wrapper of the connection needs database/sql to prepare the statement
+	// A wrapper around the connection may need database/sql to prepare the statement.
+	if errors.Is(err, sqldriver.ErrSkip) {
 		return sqlRunner{t.conn}.Query(ctx, text, args, row)
 	}
 	return err
 }
 
-// readRows calls row for each row, and closes them.
 func readRows(rows sqldriver.Rows, row func(scan func(...any) error) error) (err error) {
 	defer func() { err = cmp.Or(err, rows.Close()) }()
 
@@ -88,7 +88,7 @@ func toNamedValues(args []any) []sqldriver.NamedValue {
 	return values
 }
 
-// assignAll does what sql.Rows.Scan does, for the types that the store uses.
+// assignAll stands in for sql.Rows.Scan, and supports only the types that the store uses.
 func assignAll(targets []any, values []sqldriver.Value) (err error) {
 	if len(targets) != len(values) {
 		return fmt.Errorf("row has %d columns, expected %d", len(values), len(targets))

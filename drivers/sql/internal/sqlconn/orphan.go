@@ -11,9 +11,10 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// If the connection of a transaction dies silently, the server keeps the transaction and the lock on its key, for
-// minutes or hours. So each transaction of the store also locks a random number, its lock ID. Another connection uses that ID to
-// find the orphaned session and kill it. A session that is running a statement is left alone, because it may be committing.
+// If a transaction's connection dies silently, the server keeps the transaction and its key's lock for
+// minutes or hours. Each of the store's transactions therefore also locks a random number, its lock ID,
+// which lets another connection find the orphaned session and kill it. A session that's running a statement
+// is left alone, because it may be committing.
 
 const (
 	orphanKillCallerWait   = 2 * time.Second  // how long a call waits for its orphaned transaction to be killed
@@ -22,14 +23,16 @@ const (
 
 var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.ReplyTimeout}
 
-// NewTxLockID returns the number that the transaction on c has to lock.
+// NewTxLockID picks the random number that c's transaction must lock, so that [Conn.KillOrphanedTx] can
+// find it.
 func (c *Conn) NewTxLockID() int64 {
 	c.txLockID = rand.Int64() //nolint:gosec // it only has to differ from the others
 	return c.txLockID
 }
 
-// KillOrphanedTx kills the transaction of c on the server, in the background, if it has a lock ID. Call it after Release has closed
-// the connection. If the server is known to be reachable, KillOrphanedTx waits briefly, because the retry needs the key.
+// KillOrphanedTx ends c's transaction on the server in the background, if it has a lock ID. Call it after
+// Release closes the connection. If the server is known to be reachable, it waits briefly for the kill,
+// because the retry needs the key's lock.
 func (c *Conn) KillOrphanedTx() {
 	if c.txLockID == 0 {
 		return
@@ -56,7 +59,7 @@ func (c *Conn) KillOrphanedTx() {
 	}
 }
 
-// isNetworkError reports whether err comes from the network, and not from the server or a closed pool.
+// isNetworkError reports whether err comes from the network, rather than from the server or a closed pool.
 func (p *Pool) isNetworkError(err error) bool {
 	_, network := errs.As[net.Error](err)
 	return err != nil && (network || p.config.Lost(err) || errors.Is(err, ErrTooLong))

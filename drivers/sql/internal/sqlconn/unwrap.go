@@ -5,10 +5,11 @@ import (
 	"reflect"
 )
 
-// MaxWrappers limits how many wrappers of a connection are removed.
+// MaxWrappers limits how many layers of wrappers are searched for the real connection.
 const MaxWrappers = 8
 
-// Unwrap returns the connection inside a wrapper for tracing or logging, or nil if no method or field has it.
+// Unwrap returns the connection inside a tracing or logging wrapper, or nil if no method or field exposes
+// it.
 func Unwrap(conn any) sqldriver.Conn {
 	switch c := conn.(type) {
 	case interface{ Raw() sqldriver.Conn }:
@@ -32,7 +33,8 @@ func Unwrap(conn any) sqldriver.Conn {
 		if !canHold || field.IsZero() {
 			continue
 		}
-		// An unexported field can only be read through its address. Users cannot add Unwrap to a library's wrapper.
+		// Read unexported fields too, which takes their address, because users can't add an Unwrap method
+		// to a library's wrapper.
 		readable := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
 		if inner, ok := reflect.TypeAssert[sqldriver.Conn](readable); ok {
 			return inner

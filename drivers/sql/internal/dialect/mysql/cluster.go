@@ -6,9 +6,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// clusterSyncSetting returns the setting that makes a node of a cluster with several primaries apply the commits of the other
-// nodes before it runs a statement. Behind a load balancer, a completion could otherwise reach a node that has not seen
-// the claim, and the function would run again. It returns nil if sessions with these variables need nothing.
+// clusterSyncSetting makes a node in a multi-primary cluster catch up with the others before each
+// statement. Behind a load balancer, a completion could otherwise reach a node that hasn't seen the claim,
+// and the function would run again. It returns nil if the session needs no change.
 func clusterSyncSetting(variables map[string]string) *sqlconn.Setting {
 	const (
 		galera     = "SET SESSION wsrep_sync_wait = "

@@ -9,13 +9,13 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// checkReplicas warns of replicas that can lack acknowledged writes. Only a user with the privilege PROCESS sees replicas.
+// checkReplicas warns about replicas that could be missing acknowledged writes after a failover.
 func checkReplicas(ctx context.Context, v *dialect.Verification, variables map[string]string) {
 	replicas := countReplicas(ctx, v.Conn)
 	v.Warnings = append(v.Warnings, semisynchronousRisks(variables, replicas)...)
 }
 
-// semisynchronousRisks returns the warnings for a server with these variables and this number of replicas
+// semisynchronousRisks lists the ways that these replication settings can lose a write
 // (https://dev.mysql.com/doc/refman/8.4/en/replication-semisync.html).
 func semisynchronousRisks(variables map[string]string, replicas int) (warnings []string) {
 	prefix, count := "rpl_semi_sync_source_", "wait_for_replica_count"
@@ -45,7 +45,7 @@ func semisynchronousRisks(variables map[string]string, replicas int) (warnings [
 	return warnings
 }
 
-// countReplicas returns how many replicas are connected to the server. Only a user with the privilege PROCESS sees any.
+// countReplicas counts the connected replicas. It finds none unless the user has the PROCESS privilege.
 func countReplicas(ctx context.Context, conn *sql.Conn) (replicas int) {
 	processes, _ := listProcesses(ctx, conn) // some servers hide the list
 	for _, p := range processes {

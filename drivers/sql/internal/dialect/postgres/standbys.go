@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// checkStandbys warns of standbys that can lack acknowledged writes, and of those that are missing. Only a member of
-// pg_monitor sees which standbys are synchronous, so checkStandbys works that out from their names.
+// checkStandbys warns about standbys that are disconnected or could be missing acknowledged writes. Only
+// members of pg_monitor can see which standbys are synchronous, so it infers that from their names.
 func checkStandbys(ctx context.Context, v *dialect.Verification) error {
 	var setting, commit string
 	err := v.Conn.QueryRowContext(ctx,
@@ -68,7 +68,7 @@ FROM pg_stat_replication AS r`)
 	return listed, unlisted, rows.Err()
 }
 
-// synchronousStandbys is the setting synchronous_standby_names
+// synchronousStandbys is the parsed synchronous_standby_names setting
 // (https://www.postgresql.org/docs/current/runtime-config-replication.html#GUC-SYNCHRONOUS-STANDBY-NAMES).
 type synchronousStandbys struct {
 	needed int // how many standbys a commit waits for
@@ -83,7 +83,7 @@ var (
 func parseStandbys(setting string) (s synchronousStandbys) {
 	s.needed = 1
 	if parts := standbyCountPattern.FindStringSubmatch(setting); parts != nil {
-		s.needed, _ = strconv.Atoi(parts[1]) // the server has validated the setting
+		s.needed, _ = strconv.Atoi(parts[1]) // the server already validated the setting
 		setting = parts[2]
 	}
 

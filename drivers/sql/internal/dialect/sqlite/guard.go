@@ -11,7 +11,8 @@ import (
 )
 
 // commitGuard uses SQLite's commit hook to reject every commit until AllowCommit is called
-// (https://www.sqlite.org/c3ref/commit_hook.html). Without the hook, it uses [guardTriggers].
+// (https://www.sqlite.org/c3ref/commit_hook.html). If the hook is out of reach, it falls back to
+// [guardTriggers].
 type commitGuard struct {
 	isInstalled   bool
 	triggers      guardTriggers
@@ -43,7 +44,7 @@ func (g *commitGuard) Begun(ctx context.Context, tx sqlconn.Tx) error {
 
 func (*commitGuard) Arm(context.Context, sqlconn.Tx) error { return nil }
 
-// commitHook is the commit hook. A result other than 0 turns the commit into a rollback.
+// commitHook turns a commit into a rollback by returning a nonzero value.
 func (g *commitGuard) commitHook() int32 {
 	if g.commitAllowed.Load() {
 		return 0
@@ -67,8 +68,9 @@ func (g *commitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	})
 }
 
-// findRegisterCommitHook returns the method RegisterCommitHook of a connection, or of one that it wraps. The hook is a func() int32
-// for modernc.org/sqlite, and a func() int for mattn/go-sqlite3. This package imports neither, so it uses reflection.
+// findRegisterCommitHook finds the RegisterCommitHook method on conn or a connection that it wraps. It uses
+// reflection because this package imports no Go driver, and the hook's type varies: func() int32 for
+// modernc.org/sqlite, and func() int for mattn/go-sqlite3.
 func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	for range sqlconn.MaxWrappers {
 		if conn == nil {
@@ -84,8 +86,8 @@ func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	return register, false
 }
 
-// wroteAfterRollback reports whether the last write of the connection has changed a row. A write that causes a rollback changes no
-// row.
+// wroteAfterRollback checks whether the connection's last write changed a row. The write that causes a
+// rollback changes none, so any change must come from a later one.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, _ bool) bool {
 	found := false
 	err := tx.Query(ctx, "SELECT changes() > 0", nil, func(scan func(...any) error) error { return scan(&found) })
