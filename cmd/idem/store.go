@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// storeEnvVar holds the store's URL. It's safer than --store for a URL with a password, because any user on
-// the machine can read a process's command line.
+// storeEnvVar names the environment variable for the store's URL. It's safer than --store for a URL with a
+// password, because any user on the machine can read a process's command line.
 const storeEnvVar = "IDEM_STORE"
 
 // addStoreFlag adds --store. The returned function yields its value, falling back to the environment.

@@ -11,8 +11,8 @@ import (
 
 var errDraining = errors.New("the gateway is shutting down")
 
-// streamCloser ends a stream of server-sent events when the gateway starts shutting down. Waiting for one
-// would be pointless, because it never ends, has no key, and is reopened by its client.
+// streamCloser ends a GET request's stream of server-sent events when the gateway starts shutting down.
+// Waiting for one would be pointless, because it never ends, has no key, and is reopened by its client.
 type streamCloser struct {
 	draining    context.Context //nolint:containedctx // see [Gateway]
 	closeStream func()
