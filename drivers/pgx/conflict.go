@@ -126,5 +126,5 @@ type conflictTrackingBatch struct {
 	state *txState
 }
 
-// Close sees any conflict in the batch, because pgx returns the batch's first error here.
+// Close notes a conflict if it's the batch's first error, which is the one that pgx returns here.
 func (b conflictTrackingBatch) Close() error { return b.state.noteConflict(b.BatchResults.Close()) }

@@ -95,7 +95,7 @@ func mastersFingerprint(masters []node) string {
 }
 
 // readInfo reads the INFO fields that the store needs. It sends one command per section, because Redis 6
-// doesn't accept more.
+// accepts only one section at a time.
 func readInfo(ctx context.Context, c Client) (map[string]string, error) {
 	sections := [...]string{"server", "memory", "persistence", "replication"}
 	commands := make([]Command, len(sections))
