@@ -34,9 +34,12 @@ type firstFormatSearch struct {
 	cursor listCursor
 }
 
-// MayHaveFirstFormat reports whether the store may contain first-format records (see
-// idem.WithFirstFormat). Until it knows, it returns true and scans about a thousand more keys on
-// each call. It's safe for concurrent use.
+// MayHaveFirstFormat reports whether the store may contain first-format records (see idem.WithFirstFormat).
+// Until it knows, it returns true and scans about a thousand more keys on each call. It's safe for
+// concurrent use.
+//
+// The scan never finishes if the Redis user lacks the SCAN permission, so in that case, pass
+// idem.WithFirstFormat(false) to save each call a read.
 func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	search := &s.firstFormatSearch
 	if search.result.Load() == nil && search.mu.TryLock() {
@@ -64,10 +67,9 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	return answer == nil || *answer != firstFormatAbsent
 }
 
-// IsFirstFormat reports whether a record without an owner should be treated as a first-format
-// record, which is true if the store is known to have used that format. Until that's known, it
-// decides from the record's bytes and returns an error if they're ambiguous. It's safe for
-// concurrent use.
+// IsFirstFormat reports whether r, a record without an owner, was written by idem's first release. Until
+// the store knows whether it has any such records, it decides from r's bytes. If they're ambiguous, it
+// returns an error, and the call returns idem.ErrStore without running. It's safe for concurrent use.
 func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
 	if known := s.firstFormatSearch.result.Load(); known != nil && *known != firstFormatSearchDenied {
 		return *known == firstFormatFound, nil
