@@ -67,9 +67,11 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	return answer == nil || *answer != firstFormatAbsent
 }
 
-// IsFirstFormat reports whether r, a record without an owner, was written by idem's first release. Until
-// the store knows whether it has any such records, it decides from r's bytes. If they're ambiguous, it
-// returns an error, and the call returns idem.ErrStore without running. It's safe for concurrent use.
+// IsFirstFormat reports whether r, a record without an owner, should be treated as one that idem's first
+// release wrote. That's true for any such record once the store is known to have used that format.
+//
+// Until the store knows either way, it decides from r's bytes. If they're ambiguous, it returns an error,
+// and a call that doesn't fail open returns idem.ErrStore without running. It's safe for concurrent use.
 func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
 	if known := s.firstFormatSearch.result.Load(); known != nil && *known != firstFormatSearchDenied {
 		return *known == firstFormatFound, nil
