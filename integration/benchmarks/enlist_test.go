@@ -2,7 +2,6 @@ package benchmarks_test
 
 import (
 	"context"
-	"fmt"
 	"strconv"
 	"testing"
 
@@ -20,7 +19,7 @@ func BenchmarkEnlist(b *testing.B) {
 			b.Run(s.name+"/"+network.name, func(b *testing.B) {
 				db := connectServer(b, s.driver, delayed(b, testenv.Backend(b, s.backend), network.delay))
 				for _, callers := range network.callers {
-					b.Run(fmt.Sprint(callers), func(b *testing.B) {
+					b.Run(strconv.Itoa(callers), func(b *testing.B) {
 						compareTurns(b, callers, db.numbered(db.enlisting(b)), db.numbered(db.idem("exactly-once")))
 					})
 				}

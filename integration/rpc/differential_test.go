@@ -47,7 +47,7 @@ var ordinaryHandlers = map[string]ordinaryHandler{
 			r.Payload.Body[0]++
 			r.Payload.Body = append(r.Payload.Body, '!')
 			r.FillUsername = !r.GetFillUsername()
-			return response(fmt.Sprint(r.GetResponseSize(), r.GetPayload().GetBody(), r.GetFillUsername())), nil
+			return response(fmt.Sprint(r.GetResponseSize(), string(r.GetPayload().GetBody()), r.GetFillUsername())), nil
 		},
 	},
 	"returns a nil message": {

@@ -77,9 +77,9 @@ func TestResultIsShownAsJSON(t *testing.T) {
 // secret is a transform that stands in for encryption.
 type secret struct{}
 
-func (secret) Name() string                                { return "secret" }
-func (secret) Seal(dst, outcome, _ []byte) ([]byte, error) { return append(dst, outcome...), nil }
-func (secret) Open(dst, stored, _ []byte) ([]byte, error)  { return append(dst, stored...), nil }
+func (secret) Name() string                               { return "secret" }
+func (secret) Seal(dst, plain, _ []byte) ([]byte, error)  { return append(dst, plain...), nil }
+func (secret) Open(dst, stored, _ []byte) ([]byte, error) { return append(dst, stored...), nil }
 
 // private is a codec that only its program knows.
 type private struct{ codec.Codec }
