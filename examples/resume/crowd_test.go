@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -17,7 +18,7 @@ func TestConcurrentOrdersOnTwoServersEachHaveTheirOwnCharge(t *testing.T) {
 	var servers [2]*server
 	var sentKeys sync.Map
 	for i := range servers {
-		s, err := newServer(t.Context(), "a server that doesn't crash", file)
+		s, err := newServer(t.Context(), "a server that doesn't crash", file, time.Hour)
 		testenv.Must(t, err)
 		s.finished = make(chan struct{}, orders)
 		s.send = func(_ context.Context, _, key, request string) (string, error) {

@@ -23,6 +23,9 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
+// shortLease lets the second server take over soon after the crash, which keeps the demonstration short.
+const shortLease = 2 * time.Second
+
 // Order is the input of a payment. It is stored until the payment is finished.
 type Order struct {
 	ID    string
@@ -46,7 +49,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 1 { // this is the first server
-		s, err := newServer(ctx, "server 1", args[0])
+		s, err := newServer(ctx, "server 1", args[0], shortLease)
 		if err != nil {
 			return err
 		}
@@ -62,7 +65,7 @@ func run(ctx context.Context, args []string) error {
 	if err := killedServer(ctx, file); err != nil {
 		return err
 	}
-	s, err := newServer(ctx, "server 2", file)
+	s, err := newServer(ctx, "server 2", file, shortLease)
 	if err != nil {
 		return err
 	}
@@ -84,7 +87,7 @@ func killedServer(ctx context.Context, file string) error {
 	return nil
 }
 
-func newServer(ctx context.Context, name, file string) (*server, error) {
+func newServer(ctx context.Context, name, file string, lease time.Duration) (*server, error) {
 	db, err := sqlx.Open("sqlite", idemsql.SQLiteDSN(file))
 	if err != nil {
 		return nil, err
@@ -95,7 +98,7 @@ func newServer(ctx context.Context, name, file string) (*server, error) {
 	}
 	s := &server{name: name, finished: make(chan struct{}, 1)}
 	s.send = s.printRequest
-	s.payments, err = idem.New("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(2*time.Second),
+	s.payments, err = idem.New("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(lease),
 		idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { s.finished <- struct{}{} }}))
 	if err != nil {
 		return nil, err
