@@ -60,6 +60,7 @@ func runAdapted(t *testing.T, service string, edits []edit) string {
 
 func TestAdaptedSettlerSettlesEverythingUnlessAnEditIsForgottenAndThenNothing(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds a program")
 	testenv.NeedProgram(t, "go")
 	for service, edits := range editsByService {
 		t.Run(service, func(t *testing.T) {
