@@ -176,6 +176,10 @@ func checkFailedCommit(t *testing.T, fault string, op *idem.Operation, fn func(c
 			runs++
 			return fn(ctx, runs)
 		})
+		// A small request without a key must be rerun after a conflict, just as one with a key is.
+		if fault == "PostgreSQL conflict" || fault == "MongoDB abort" {
+			name = strings.TrimSuffix(name, " without a key")
+		}
 		if line := fmt.Sprintf("%s | %s | %d runs | %s\n", fault, name, runs, response); !strings.Contains(string(recorded), line) {
 			t.Errorf("this response wasn't recorded: %s", line)
 		}
