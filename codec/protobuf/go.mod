@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261229095750-45d7087c5253
+require github.com/idem-go/idem v0.0.0-20261229163041-55799e5873fc
 
 require google.golang.org/protobuf v1.33.0
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229095750-45d7087c5253
+	github.com/idem-go/idem v0.0.0-20261229163041-55799e5873fc
 	github.com/klauspost/compress v1.16.0
 )
 
