@@ -11,6 +11,9 @@ import (
 
 // Enlist ties the current call's key to a transaction that you began on the store's pool, like
 // [idemsql.Store.Enlist]. Pass the outermost transaction, because a nested one is only a savepoint.
+//
+// If tx is a wrapper of your own, it must be comparable, as a pointer is, because Enlist tells
+// transactions apart by comparing them.
 func (s *Store) Enlist(ctx context.Context, tx pgx.Tx) (context.Context, error) {
 	if s == nil && enlist.FindRun(ctx) == nil {
 		return ctx, nil
