@@ -15,7 +15,8 @@ type Guarantee = driver.Guarantee
 const (
 	// AtLeastOnce runs the function under a lease and stores its outcome. If the process crashes before
 	// the outcome is stored, the next call after the lease expires runs the function again, so the
-	// function must be safe to run twice.
+	// function must be safe to run twice. With [WithOwnTransaction], it runs again only if its
+	// transaction didn't commit.
 	AtLeastOnce = driver.AtLeastOnce
 	// AtMostOnce doesn't rerun a function that may have taken effect. After a crash, a panic, or an
 	// error that isn't [KindDomain] (such as a timeout), calls return [ErrOutcomeUnknown] until you

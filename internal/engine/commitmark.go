@@ -16,13 +16,14 @@ import (
 // commitMarkTimeout limits the wait for an open transaction that holds the mark.
 const commitMarkTimeout = 10 * time.Second
 
-const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open, or the store is slow; " +
-	"make sure that the function commits or rolls back on every path"
+const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open because its process froze or lost its connection; " +
+	"have the server end idle transactions, and if this recurs, look for a slow store or a path that neither commits nor rolls back"
 
 // ErrCommittedWithoutResult is the error of a [NoticeTransaction] for a key that ends because of its mark. A crash after a correct
 // commit causes it too, so the task only logs it.
-var ErrCommittedWithoutResult = errors.New("an enlisted transaction committed, but no result was stored, so retries receive " +
-	"ErrResultOmitted (response_omitted); check that the request took effect, and " + enlistOnlyOne)
+var ErrCommittedWithoutResult = errors.New("the function crashed or failed after its enlisted transaction committed, so retries " +
+	"receive ErrResultOmitted (response_omitted); check that the request took effect and that the code after the commit ran; " +
+	"if it had no effect, " + enlistOnlyOne)
 
 func (r *Run) commitMark() enlist.Mark {
 	return enlist.Mark{Key: r.Key, Generation: r.Generation, Token: r.token, Format: RecordFormat}

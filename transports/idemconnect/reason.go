@@ -34,9 +34,9 @@ const (
 	OutcomeUnknown     = rpc.OutcomeUnknown     // failed_precondition: the handler may have run, but its outcome isn't recorded
 	KeyReused          = rpc.KeyReused          // failed_precondition: the key was used for a different request
 	KeyExpired         = rpc.KeyExpired         // already_exists: the handler ran, but its response is no longer kept
-	ResponseOmitted    = rpc.ResponseOmitted    // already_exists: the handler ran, but its response couldn't be stored
+	ResponseOmitted    = rpc.ResponseOmitted    // already_exists: the handler ran or committed, but its response wasn't stored
 	StoreUnavailable   = rpc.StoreUnavailable   // unavailable, RetryInfo: the store failed; retry with the same key
-	Interrupted        = rpc.Interrupted        // unavailable, RetryInfo: the handler was canceled because its lease was lost
+	Interrupted        = rpc.Interrupted        // unavailable, RetryInfo: the lease was lost, or Enlist found an earlier commit
 	ResponseUnreadable = rpc.ResponseUnreadable // internal: this server can't read the stored response
 	Misconfigured      = rpc.Misconfigured      // internal: the server is misconfigured; see its log for details
 )

@@ -33,9 +33,9 @@ const (
 	OutcomeUnknown     = rpc.OutcomeUnknown     // FAILED_PRECONDITION: the handler may have run, but its outcome isn't recorded
 	KeyReused          = rpc.KeyReused          // FAILED_PRECONDITION: the key was used for a different request
 	KeyExpired         = rpc.KeyExpired         // ALREADY_EXISTS: the handler ran, but its response is no longer kept
-	ResponseOmitted    = rpc.ResponseOmitted    // ALREADY_EXISTS: the handler ran, but its response couldn't be stored
+	ResponseOmitted    = rpc.ResponseOmitted    // ALREADY_EXISTS: the handler ran or committed, but its response wasn't stored
 	StoreUnavailable   = rpc.StoreUnavailable   // UNAVAILABLE, RetryInfo: the store failed; retry with the same key
-	Interrupted        = rpc.Interrupted        // UNAVAILABLE, RetryInfo: the handler was canceled because its lease was lost
+	Interrupted        = rpc.Interrupted        // UNAVAILABLE, RetryInfo: the lease was lost, or Enlist found an earlier commit
 	ResponseUnreadable = rpc.ResponseUnreadable // INTERNAL: this server can't read the stored response
 	Misconfigured      = rpc.Misconfigured      // INTERNAL: the server is misconfigured; see its log for details
 )

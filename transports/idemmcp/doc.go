@@ -24,10 +24,10 @@
 //	forbidden            the principal is not known                            (no advice)
 //	in_progress          the first call still runs, after any idem.WithWait    call again in N seconds, with the same key
 //	store_unavailable    the store doesn't respond                             call again with the same key
-//	interrupted          the handler lost its lease                            call again with the same key
+//	interrupted          the lease was lost, or Enlist found a commit          call again with the same key
 //	outcome_unknown      the handler may have run                              find out before it tries again
 //	key_expired          the result has expired (only idem.WithTombstone)      not repeat the request
-//	response_omitted     the result could not be stored                        not repeat the request
+//	response_omitted     the tool ran or committed, but no result was stored   not repeat the request
 //	response_unreadable  it cannot be read, or does not fit the output schema  not repeat the request
 //	misconfigured        the server misuses idem; its log says how             not call again
 //

@@ -10,6 +10,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/errs"
 )
 
@@ -64,11 +65,11 @@ func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *ide
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown), errors.Is(e.Reason, idem.ErrInProgress):
 		return errorAnswer("in_progress", fmt.Sprintf("This request is still in progress. To get its result, call again in %d seconds "+
 			"with the same %s and the same arguments.", ceilSeconds(e.RetryAfter), p.keyArgument))
-	case e.Retryable():
+	case e.Retryable(), errors.Is(e, enlist.ErrAlreadyCommitted): // the tool's retry loop may have missed the reply to its commit
 		p.logger.ErrorContext(ctx, "idemmcp: call did not finish; the client was told to retry", "tool", p.name, "key", key, "error", e)
-		code := "store_unavailable"
-		if errors.Is(e.Reason, idem.ErrLeaseLost) {
-			code = "interrupted"
+		code := "interrupted"
+		if errors.Is(e.Reason, idem.ErrStore) {
+			code = "store_unavailable"
 		}
 		return errorAnswer(code, fmt.Sprintf("The server could not finish this request. Call again in a few seconds "+
 			"with the same %s and the same arguments.", p.keyArgument))

@@ -55,6 +55,9 @@ type produced struct {
 // A handler that calls Nack counts as failed even if it returns nil. Under ExactlyOnce, a handler's
 // own Ack doesn't reach the broker until the transaction ends.
 //
+// If a handler commits an enlisted transaction and then crashes or fails, the messages that it would
+// have returned are lost, so the redelivery becomes a dead letter (see [IsDeadLetter]).
+//
 // When a subscriber closes, it cancels its messages' contexts, and running handlers have 20 seconds
 // to finish (see [idemqueue.StopWithin]).
 func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...idem.WrapOption) (message.HandlerMiddleware, error) {
