@@ -105,7 +105,7 @@ func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 		return h.refusalPage(r, f, http.StatusUnprocessableEntity, err)
 	}
 	if r.PostForm.Get("confirmed") == "" {
-		return h.confirmationPage(r, f, user)
+		return h.confirmationPage(r, f, finding, user)
 	}
 	return h.applyChange(r, f, finding.Unchecked(), user)
 }
@@ -131,7 +131,7 @@ func (h *handler) applyChange(r *http.Request, f changeForm, finding admin.Findi
 
 	switch {
 	case errors.Is(err, admin.ErrChanged), errors.Is(err, admin.ErrRunning), errors.Is(err, admin.ErrNotUnknown),
-		errors.Is(err, admin.ErrNotUnsent):
+		errors.Is(err, admin.ErrNotUnsent), errors.Is(err, admin.ErrCommitted):
 		return h.refusalPage(r, f, http.StatusConflict, err)
 	case err != nil:
 		return response{}, err
@@ -144,13 +144,16 @@ func (h *handler) applyChange(r *http.Request, f changeForm, finding admin.Findi
 }
 
 // confirmationPage returns the page that asks the user to confirm the change.
-func (h *handler) confirmationPage(r *http.Request, f changeForm, user string) (response, error) {
+func (h *handler) confirmationPage(r *http.Request, f changeForm, finding admin.Finding, user string) (response, error) {
 	record, err := h.store.Show(r.Context(), keyFromQuery(r.URL.Query()))
 	if err != nil {
 		return response{}, err
 	}
 	if f.Action != actionRetryAll && (record.Fence != f.Fence || record.Status != f.Status) {
 		return h.refusalPage(r, f, http.StatusConflict, admin.ErrChanged)
+	}
+	if err := record.CheckFinding(finding); err != nil {
+		return h.refusalPage(r, f, http.StatusConflict, err)
 	}
 	failsRequest := f.Action == actionFailed && h.store.IsRequest(r.Context(), record.Stored)
 	return response{template: "confirm", title: "Confirm this change", data: confirmation{

@@ -42,6 +42,9 @@ func printableName(name string) string { return admin.Printable(identity.EncodeH
 
 // explainStatus says what the status of a record means.
 func explainStatus(r admin.Record) string {
+	if commit := r.ExplainCommit(); commit != "" {
+		return strings.ToUpper(commit[:1]) + commit[1:] + "."
+	}
 	if r.Status != admin.Released || r.Guarantee != driver.AtMostOnce {
 		return statusExplanations[r.Status]
 	}

@@ -51,6 +51,10 @@ type Record struct {
 	Steps []driver.Step // the finished steps that the store can list, the oldest first
 	Call  *Call         // nil unless the key is that of a call of idem.Later that can still run
 	Note  string        // what is wrong with the record, or why its steps cannot be listed
+
+	// HasCommitMark means that an enlisted transaction committed, and that the row it added still keeps the function from running
+	// again. That row is deleted a day or more after the commit, once the key has an outcome. See also [Record.Committed].
+	HasCommitMark bool
 }
 
 // ErrUnsupported is returned if the driver does not support what an operator
@@ -83,6 +87,9 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	r.State = res.Record.State
 	if r.Steps, err = s.finishedSteps(ctx, &res.Record); err != nil {
 		r.Note = "Cannot list the finished steps. Check the store user's permissions."
+	}
+	if err := s.separateCommitMark(ctx, &r, res.Record.Generation); err != nil {
+		return Record{}, err
 	}
 	if isJobKey(key) {
 		if r.Call, err = s.describeJob(ctx, &res); err != nil {

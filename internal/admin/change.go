@@ -19,6 +19,7 @@ var (
 	ErrChanged    = errors.New("the record changed since you last saw it; check it again")
 	ErrRunning    = errors.New("a call is running with this key; wait for it to finish")
 	ErrNotUnknown = errors.New("cannot resolve the record")
+	ErrCommitted  = errors.New("the key's transaction committed, so recording it as not run wouldn't let the function run again")
 )
 
 // Reason says who changes a record, and why. Both are required.
@@ -73,7 +74,7 @@ func FoundNotRun() Finding { return Finding{description: "not run", action: driv
 // Resolve records what an operator has found out about a key without an outcome. The record never expires.
 // The parameter shown is the record that the operator saw; only its Stored, Fence and Status fields are used.
 // If the record does not allow the change, Resolve returns [ErrNotFound], [ErrChanged], [ErrRunning],
-// [ErrNotUnknown] or [ErrWrongKind].
+// [ErrNotUnknown], [ErrCommitted] or [ErrWrongKind].
 func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason) error {
 	if shown.Status == Running {
 		return fmt.Errorf("%w because its status is running; if its process crashed, wait for the lease to expire", ErrNotUnknown)
@@ -120,6 +121,9 @@ func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
 // applyResolution applies the action of p to the record that the operator saw.
 func (s *Store) applyResolution(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
 	return s.changeAndAudit(ctx, action, shown, why, func(r driver.Resolver, now *Record) error {
+		if err := now.checkAction(p.Action); err != nil {
+			return err
+		}
 		p.Key, p.Fence, p.Format = shown.Stored, shown.Fence, engine.RecordFormat
 		if s.Corrects() {
 			p.From = now.State

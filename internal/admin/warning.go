@@ -12,15 +12,20 @@ func (r Record) EndWarning() string {
 		return "This deletes the job's only copy, so the job never runs and an unsent event is lost."
 	case r.OnlyCopy():
 		return "This deletes the job's only copy, so any remaining work, such as sending its event, is never done."
+	case r.Committed():
+		return "This key's transaction committed, so the outcome must match what it wrote. A client that receives a failure may pay again."
 	case r.isPartlyDone():
 		return "The function is unfinished. Its remaining steps will never run, and nothing undoes the finished ones, such as a reservation."
 	}
 	return ""
 }
 
-// ForgetWarning says what is left behind if an operator deletes the record of a function that has not finished.
-// For other records, including those that are an [Record.OnlyCopy], it returns "".
+// ForgetWarning says what is left behind if an operator deletes the record of a function that has not finished,
+// or that committed an enlisted transaction. For other records, including those that are an [Record.OnlyCopy], it returns "".
 func (r Record) ForgetWarning() string {
+	if r.Committed() {
+		return "This key's transaction committed. Deleting the record doesn't undo its writes, and the next call repeats them."
+	}
 	if !r.isPartlyDone() {
 		return ""
 	}
