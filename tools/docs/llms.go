@@ -25,28 +25,70 @@ const (
 	llmsIntro = `# idem
 
 > idem is a Go library that makes operations safe to retry. The first call with a key runs a function and stores its
-> result. Later calls with that key get the stored result. An operation has a guarantee, which decides what happens if
-> the process dies in the middle: AtLeastOnce, AtMostOnce or ExactlyOnce.
+> result. Later calls with that key receive the stored result. An operation's guarantee determines what happens if
+> the process crashes partway through: AtLeastOnce, AtMostOnce, or ExactlyOnce.
 
-Rules for programs that use idem:
+To choose a guarantee, use the first rule that applies:
 
-- Create each idem.Operation with idem.New, once, when the program starts, and call Operation.Verify. idem.NewOperation is deprecated.
-- A key must be the same when a request is repeated, and different for each new request. Never make it inside the call.
-- Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise one customer could get
-  another's response. Pass WithoutPrincipal only if all callers may share keys.
-- Outside a middleware, make a key that a client chooses with idem.JoinKey(customer, key).
-- Choose ExactlyOnce only if the function writes nothing but the store's own database, through idemsql.Tx or idemsql.InTx.
-- Pass Attempt.StepKey("charge") on to payment providers, not Attempt.Key. Use another purpose for each request that one function makes.
-- Under ExactlyOnce, idem commits after the function. Publish events with idem.Later, and drop cache entries with idem.AfterCommit.
-- If the program uses idem.Later or idem.Resumable, run Operation.Resume in a goroutine. It retries failed jobs, and finishes the
-  calls whose client has gone.
-- To book in the database inside an AtLeastOnce function, use idem.StepOn.
-- Inside the function, use the context that it gets.
-- Check errors with errors.Is(err, idem.ErrInProgress) and the like. ErrInProgress means: retry after Error.RetryAfter.
-- Return transient errors as they are, so that a retry runs the function again. Do not turn them into results.
-- An error is transient unless the program declares it permanent. Register final answers, such as a decline, with idem.Replayable or
+1. If the function or handler already begins and commits its own SQL transaction, keep that transaction. Use AtLeastOnce with
+   idem.WithOwnTransaction, and call the store's Enlist method. Don't convert it to ExactlyOnce, which moves the commit and can
+   silently break its locks and rollbacks.
+2. If new code writes only to the store's database, or clients must always receive the response, use ExactlyOnce, and make every
+   write through idemsql.Tx or idemsql.InTx. idem then runs the transaction.
+3. If the function can safely run twice because its provider deduplicates by key, use AtLeastOnce.
+4. If a missed payment is better than a duplicate, use AtMostOnce. After a crash, calls return ErrOutcomeUnknown until someone
+   records the outcome.
+
+For a single endpoint whose response can be rebuilt from the row that it inserts, a unique column for the key is better than idem.
+
+To protect a handler that has its own transaction, add these lines, and handle each error:
+
+	store, err := idemsql.Open(ctx, db) // the pool that the handler uses; idempgx.Open for a pgx pool
+	payments, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithOwnTransaction())
+	protect, err := idemhttp.New(payments, idemhttp.WithPrincipal(customerOf))
+	mux.Handle("POST /payments", authenticate(protect(http.HandlerFunc(pay))))
+
+	// In the handler, right after BeginTx and "defer tx.Rollback()", with a context derived from the request's:
+	ctx, err = store.Enlist(ctx, tx)
+
+Rules for Enlist:
+
+- Keep the handler's Begin, Commit, Rollback, locks, and retry loop as they are, and end the transaction before the handler returns.
+- Enlist only the transaction that makes the change, never every transaction of a shared helper, and never a savepoint.
+  With GORM, pass tx.Statement.ConnPool.(gorm.Tx), and with bun, pass tx.Tx.
+- Enlist protects nothing unless its context derives from the one that idem passed in. Middleware that begins the transaction must
+  run inside idem's, and authentication and panic recovery outside it.
+- Never ignore the error from Commit. If Enlist or Commit fails, respond with a 5xx or return a transient error, because the
+  transaction may have committed. If the status is already written, call panic(http.ErrAbortHandler).
+- Respond to a decline with a 4xx, which is stored and replayed. Any status below 400 is stored as a success.
+- Code before the commit can run more than once, so send a key to any service that it calls.
+- Once the transaction commits, the handler never runs again for that key, so a crash or an error skips the code after the commit.
+  To be sure that an email or event is sent, enqueue it with idem.Later before the commit, using the context that Enlist returned.
+  Don't pass that context to idem after the commit.
+- If the handler commits and then crashes or fails, retries receive 409 response_omitted, or idem.ErrResultOmitted in Go. The client
+  must look up the result instead of sending a new key.
+- Set a timeout inside the handler, because it keeps running after its client disconnects.
+- idem.Step, idem.StepOn, and idem.AfterCommit return ErrConfig under WithOwnTransaction.
+
+Rules for every program that uses idem:
+
+- Create each idem.Operation once, at startup, with idem.New, and call Operation.Verify. idem.NewOperation is deprecated.
+- A key must stay the same across retries and differ for each new request, so never generate it inside the call. Behind the HTTP
+  middleware, clients must send an Idempotency-Key header, unless you pass idemhttp.WithOptionalKey.
+- Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise, one customer could
+  receive another's response. Pass WithoutPrincipal only if all callers may share keys.
+- Outside middleware, combine a key that a client chose with its customer, as in idem.JoinKey(customer, key).
+- Inside the function, use the context that it receives.
+- Send payment providers Attempt.StepKey("charge"), not Attempt.Key, and use a different purpose for each request that one function makes.
+- Under ExactlyOnce, idem commits after the function returns. Publish events with idem.Later, and invalidate caches with idem.AfterCommit.
+- To write to the database in an AtLeastOnce function that doesn't use WithOwnTransaction, such as a job or a saga, use idem.StepOn.
+- If the program uses idem.Later or idem.Resumable, run Operation.Resume in a goroutine. It retries failed jobs, and finishes
+  calls that their clients abandoned.
+- Check errors with errors.Is. After idem.ErrInProgress, retry with the same key once Error.RetryAfter has passed.
+- Return transient errors unchanged, so that a retry runs the function again. Don't turn them into results.
+- An error is transient unless the program declares it permanent. Register final errors, such as a decline, with idem.Replayable or
   idem.ReplayableSentinel.
-- Names that are given to operations, Wrap, Step, handlers and listeners are stored. Do not change them.
+- The names of operations, wrapped functions, steps, handlers, and listeners are stored, so don't change them.
 - Call Operation.Drain before the program exits.
 `
 )

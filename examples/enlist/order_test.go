@@ -1,0 +1,59 @@
+package enlist
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/crowd"
+)
+
+// newTestCheckout returns a checkout whose only customer, ann, has the given balance.
+func newTestCheckout(t *testing.T, balance int) checkout {
+	t.Helper()
+	c, err := newCheckout(newSQLiteService(t))
+	testenv.Must(t, err)
+	db := c.store.DB()
+	db.MustExec("CREATE TABLE accounts (customer TEXT, balance BIGINT)")
+	db.MustExec("CREATE TABLE order_payments (customer TEXT, order_id TEXT, amount BIGINT)")
+	db.MustExec("INSERT INTO accounts VALUES ('ann', $1)", balance)
+	return c
+}
+
+func TestDeclinedOrderCanBePaidOnceAfterATopUp(t *testing.T) {
+	t.Parallel()
+	c := newTestCheckout(t, 100)
+	if err := c.payOrder(t.Context(), "ann", "order-7", 500); !errors.Is(err, errDeclined) {
+		t.Fatalf("got %v, want %v", err, errDeclined)
+	}
+
+	c.store.DB().MustExec("UPDATE accounts SET balance = balance + 1000")
+	for range 2 {
+		testenv.Must(t, c.payOrder(t.Context(), "ann", "order-7", 500))
+	}
+	crowd.WantNumber(t, c.db, "SELECT balance FROM accounts", 600)
+}
+
+func TestOrderThatCommittedWithoutAResultIsReportedAsPaid(t *testing.T) {
+	t.Parallel()
+	c := newTestCheckout(t, 1000)
+	interrupted := errors.New("interrupted after the commit")
+	err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+		return errors.Join(c.debit(ctx, "ann", "order-7", 500), interrupted)
+	}, idem.On(c.orders), idem.WithScope("ann"))
+	if !errors.Is(err, interrupted) {
+		t.Fatalf("got %v, want %v", err, interrupted)
+	}
+
+	for range 2 {
+		testenv.Must(t, c.payOrder(t.Context(), "ann", "order-7", 500))
+	}
+	crowd.WantNumber(t, c.db, "SELECT balance FROM accounts", 500)
+
+	c.store.DB().MustExec("DELETE FROM order_payments")
+	if err := c.payOrder(t.Context(), "ann", "order-7", 500); !errors.Is(err, errNeedsReview) {
+		t.Errorf("without a payment: got %v, want %v", err, errNeedsReview)
+	}
+}

@@ -1,0 +1,50 @@
+package enlist
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func TestLostResponseIsRebuiltOnlyIfThePaymentIsFound(t *testing.T) {
+	t.Parallel()
+	s := newSQLiteService(t)
+	payments, err := idem.New("payments", s.store, idem.AtLeastOnce, idem.WithOwnTransaction())
+	testenv.Must(t, err)
+	protect, err := idemhttp.New(payments, idemhttp.WithPrincipal(customerOf), rebuildLostResponse(func(w http.ResponseWriter, r *http.Request) bool {
+		var id int64
+		if err := s.db.QueryRowContext(r.Context(), "SELECT id FROM payments").Scan(&id); err != nil {
+			return false
+		}
+		w.WriteHeader(http.StatusCreated)
+		fmt.Fprintf(w, `{"id":%d}`, id)
+		return true
+	}))
+	testenv.Must(t, err)
+	failsAfterCommit := protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		testenv.Must(t, testenv.ErrorOf(insertPayment(r.Context(), s.db, s.store, 500)))
+		http.Error(w, "interrupted", http.StatusInternalServerError)
+	}))
+	wantResponse := func(status int, body string) {
+		t.Helper()
+		w := httptest.NewRecorder()
+		failsAfterCommit.ServeHTTP(w, newRequest(t.Context(), "ann", "k-1", 500))
+		if w.Code != status || !strings.Contains(w.Body.String(), body) {
+			t.Errorf("got %d %s, want %d with %s", w.Code, w.Body, status, body)
+		}
+	}
+
+	wantResponse(http.StatusInternalServerError, "interrupted")
+	wantResponse(http.StatusCreated, `{"id":1}`)
+	crowd.WantNumber(t, s.db, "SELECT count(*) FROM payments", 1)
+
+	s.store.DB().MustExec("DELETE FROM payments")
+	wantResponse(http.StatusConflict, "response_omitted")
+}
