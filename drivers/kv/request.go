@@ -72,6 +72,11 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 		if err != nil {
 			return err
 		}
+		// Some clients end a listing without an error when its context is done. The missing keys would
+		// then look like the end of the folder.
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		for _, key := range found {
 			if !strings.HasPrefix(key, folder) {
 				return fmt.Errorf("backend bug: listing folder %q returned a key outside that folder", folder)
