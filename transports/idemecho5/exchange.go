@@ -19,6 +19,7 @@ type exchange struct {
 	middlewareLink  chain.Link
 
 	handlerResponse *echo.Response // the response that the handlers write to; nil: the request is not protected
+	lastLoan        router.Loan
 }
 
 // ServeHTTP runs the rest of the chain.
@@ -26,11 +27,16 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := x.c
 	if !idemhttp.Protects(w, r) {
 		c.SetRequest(r)
+		defer router.ReturnForm(x.originalRequest, r)
 		x.middlewareLink.End.Errors = chain.Returned(x.next(c))
 		return
 	}
 
+	if x.handlerResponse != nil { // this is a rerun
+		x.lastLoan.DiscardForm()
+	}
 	loan := router.Lend(r, x.originalRequest)
+	x.lastLoan = loan
 	x.handlerResponse = echo.NewResponse(w, x.c.Logger())
 	x.handlerResponse.Status = http.StatusOK
 	c.SetRequest(loan.Request)

@@ -29,6 +29,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.chainRan = true
 	if !idemhttp.Protects(w, r) {
 		c.Request = r
+		defer router.ReturnForm(x.originalRequest, r)
 		c.Next()
 		return
 	}
@@ -44,6 +45,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			c.Request, c.Writer = loan.Return(c.Request), x.originalWriter
 		}
 	}()
+	noHandler := noHandlerFollows(c)
 	c.Next()
 
 	timedOut := x.handlerWriter.status == http.StatusRequestTimeout && c.IsAborted()
@@ -54,6 +56,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.middlewareLink.End.Fate = chain.Abandoned
 	default:
 		x.middlewareLink.End = x.describeChainEnd(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
+		x.middlewareLink.End.NoHandler = noHandler
 	}
 }
 

@@ -1,0 +1,71 @@
+package idemgin_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemgin"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// This test also fails if a new version of gin changes the private fields that the check reads.
+func TestMiddlewareIsReportedOnceIfNoHandlerFollowsIt(t *testing.T) {
+	t.Parallel()
+	silent := func(*gin.Context) {}
+	inTurn := func(first, second gin.HandlerFunc) gin.HandlerFunc {
+		return func(c *gin.Context) {
+			if first(c); !c.IsAborted() {
+				second(c)
+			}
+		}
+	}
+
+	for name, c := range map[string]struct {
+		mount        func(app *gin.Engine, once gin.HandlerFunc)
+		wantWarnings int
+	}{
+		"called by the handler": {func(app *gin.Engine, once gin.HandlerFunc) {
+			app.POST("/payments", inTurn(once, silent))
+		}, 1},
+		"called by the handler, after middleware that calls Next": {func(app *gin.Engine, once gin.HandlerFunc) {
+			app.POST("/payments", gin.Recovery(), inTurn((*gin.Context).Next, inTurn(once, silent)))
+		}, 1},
+		"before the handler": {func(app *gin.Engine, once gin.HandlerFunc) {
+			app.POST("/payments", once, silent)
+		}, 0},
+		"called by other middleware": {func(app *gin.Engine, once gin.HandlerFunc) {
+			app.Use(inTurn(silent, once)).POST("/payments", silent)
+		}, 0},
+		"without a route": {func(app *gin.Engine, once gin.HandlerFunc) {
+			app.Use(once).POST("/refunds", silent)
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			store, err := idemmemory.New()
+			testenv.Must(t, err)
+			payments, err := idem.New("payments", store, idem.AtLeastOnce)
+			testenv.Must(t, err)
+			var log testenv.Log
+			protect, err := idemhttp.New(payments, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(log.Logger()))
+			testenv.Must(t, err)
+			app := gin.New()
+			c.mount(app, idemgin.Middleware(protect))
+
+			for _, key := range []string{"k-1", "k-2"} {
+				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/payments", http.NoBody)
+				r.Header.Set("Idempotency-Key", key)
+				app.ServeHTTP(httptest.NewRecorder(), r)
+			}
+			if warnings := log.Lines("no handler follows"); len(warnings) != c.wantWarnings {
+				t.Errorf("got the warnings %q, want %d", warnings, c.wantWarnings)
+			}
+		})
+	}
+}
