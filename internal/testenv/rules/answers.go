@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -55,20 +54,6 @@ func (r Row) check(t *testing.T, a Answer) {
 			t.Errorf("the header %s is %q, want none", name, got)
 		}
 	}
-}
-
-// String returns the row as docs/how-to/serve-http.md shows it.
-func (r Row) String() string {
-	status, code := "the handler's", ""
-	if r.Code != "" {
-		status, code = strconv.Itoa(r.Status), "`"+r.Code+"`"
-	}
-	headers := make([]string, len(r.Headers))
-	for i, h := range r.Headers {
-		headers[i] = "`" + h + "`"
-	}
-	cells := []string{r.Situation, status, code, strings.Join(headers, ", ")}
-	return strings.ReplaceAll("| "+strings.Join(cells, " | ")+" |", "|  |", "| |")
 }
 
 var (

@@ -15,7 +15,6 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemgin"
 	"github.com/idem-go/idem/transports/idemhttp"
-	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
 
 var (

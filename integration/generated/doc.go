@@ -1,0 +1,3 @@
+// Package generated tests the setups in docs/how-to/serve-generated-code.md. It uses the real routers, huma,
+// and grpc-gateway's runtime, along with handwritten imitations of the code that the generators write.
+package generated

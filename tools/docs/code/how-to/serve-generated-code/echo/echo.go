@@ -1,0 +1,6 @@
+//go:build snippets
+
+// Package echo stands for the router of that name, which this module doesn't require.
+package echo
+
+type MiddlewareFunc func()
