@@ -19,6 +19,8 @@ import (
 // may hold only decoded JSON. The keys of maps must be strings, integers or an
 // [encoding.TextMarshaler]. The tags of fields, and the changes of a type that stay readable, are
 // those of encoding/json.
+//
+// Since Go 1.27, it can't detect invalid UTF-8 that a type's own MarshalJSON method already replaced.
 func JSON() Codec { return jsonCodec{} }
 
 type jsonCodec struct{}
@@ -32,7 +34,7 @@ func (jsonCodec) Append(dst []byte, v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if canonical.HidesText(data) {
+	if canonical.HidesText(data) || canonical.ReplacedText(v, data) {
 		return nil, errNoText
 	}
 	if target := reflect.ValueOf(v); target.Kind() == reflect.Pointer && !target.IsNil() && dependsOnValue(target.Type().Elem()) {

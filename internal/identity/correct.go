@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/idem-go/idem/internal/canonical"
 	"github.com/idem-go/idem/internal/shape"
 )
 
@@ -82,11 +83,17 @@ func (c *jsonCorrector) correctValue(v reflect.Value, doc jsonNode, at valueLoca
 	if marshalMethod(v.Type(), at.addressable) != "" {
 		return doc, nil
 	}
+	// Since Go 1.27, a MarshalJSONTo method can give v JSON of any shape. Adding that method to marshalMethod
+	// would change stored fingerprints, so the shapes are compared instead.
 	switch doc := doc.(type) {
 	case []jsonNode:
-		return c.correctElements(v, doc, at.child("[]", at.addressable || v.Kind() == reflect.Slice))
+		if (v.Kind() == reflect.Slice || v.Kind() == reflect.Array) && len(doc) <= v.Len() {
+			return c.correctElements(v, doc, at.child("[]", at.addressable || v.Kind() == reflect.Slice))
+		}
 	case map[string]jsonNode:
-		return c.correctMapEntries(v, doc, at.child("[]", false))
+		if v.Kind() == reflect.Map {
+			return c.correctMapEntries(v, doc, at.child("[]", false))
+		}
 	}
 	return doc, nil
 }
@@ -104,7 +111,10 @@ func (c *jsonCorrector) correctElements(v reflect.Value, list []jsonNode, at val
 
 func (c *jsonCorrector) correctMapEntries(v reflect.Value, object map[string]jsonNode, at valueLocation) (jsonNode, error) {
 	for entry := v.MapRange(); entry.Next(); {
-		key := jsonMapKey(entry.Key())
+		key, ok := jsonMapKey(entry.Key())
+		if !ok {
+			continue
+		}
 		corrected, err := c.correctValue(entry.Value(), object[key], at)
 		if err != nil {
 			return nil, err
@@ -114,21 +124,40 @@ func (c *jsonCorrector) correctMapEntries(v reflect.Value, object map[string]jso
 	return object, nil
 }
 
-// jsonMapKey returns the name that encoding/json has given to the key of a map.
-func jsonMapKey(key reflect.Value) string {
-	marshaler, ok := reflect.TypeAssert[encoding.TextMarshaler](key)
+// jsonMapKey returns the name that encoding/json has given to the key of a map. ok is false if it has none, as
+// in a map that encodes itself.
+func jsonMapKey(key reflect.Value) (name string, ok bool) {
+	marshaler, isMarshaler := reflect.TypeAssert[encoding.TextMarshaler](key)
 	switch {
 	case key.Kind() == reflect.String:
-		return key.String()
+		return key.String(), true
 	case key.Kind() == reflect.Pointer && key.IsNil():
-		return ""
-	case ok:
+		return "", true
+	case isMarshaler:
 		text, _ := marshaler.MarshalText() // it has succeeded for encoding/json
-		return string(text)
+		return string(text), true
 	case key.CanInt():
-		return strconv.FormatInt(key.Int(), 10)
+		return strconv.FormatInt(key.Int(), 10), true
+	case key.CanUint():
+		return strconv.FormatUint(key.Uint(), 10), true
 	}
-	return strconv.FormatUint(key.Uint(), 10)
+	return marshalMapKey(key)
+}
+
+// marshalMapKey asks encoding/json for the name of a key. Since Go 1.27, it accepts more kinds of keys, such as
+// floats and types with only an AppendText method.
+func marshalMapKey(key reflect.Value) (name string, ok bool) {
+	single := reflect.MakeMap(reflect.MapOf(key.Type(), reflect.TypeFor[bool]()))
+	single.SetMapIndex(key, reflect.ValueOf(true))
+	data, err := json.Marshal(single.Interface())
+	var members map[string]bool
+	if err != nil || json.Unmarshal(data, &members) != nil {
+		return "", false
+	}
+	for name := range members {
+		return name, true
+	}
+	return "", false
 }
 
 // correctInterface corrects the JSON of the value in an interface. If the interface has methods, the name of
@@ -267,11 +296,12 @@ func (c *jsonCorrector) addUnencodedValue(object map[string]jsonNode, name strin
 		return nil
 	}
 
-	data, err := json.Marshal(shape.Addressable(v).Addr().Interface())
+	pointer := shape.Addressable(v).Addr().Interface()
+	data, err := json.Marshal(pointer)
 	if err != nil {
 		return at.cannotCompareError(err)
 	}
-	if hidesInvalidText(v, data) {
+	if hidesInvalidText(v, data) || canonical.ReplacedText(pointer, data) {
 		return at.cannotCompareError(errInvalidUTF8)
 	}
 	doc, err := decodeJSON(data)

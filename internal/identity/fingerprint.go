@@ -82,7 +82,7 @@ func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err er
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot encode the fingerprint value as JSON: %w; use WithFingerprintBytes instead", err)
 	}
-	if hidesInvalidText(reflect.ValueOf(request), doc) {
+	if hidesInvalidText(reflect.ValueOf(request), doc) || canonical.ReplacedText(request, doc) {
 		return nil, nil, errors.New("the fingerprint value contains invalid UTF-8; use WithFingerprintBytes instead")
 	}
 	if hasOnlyUnexportedFields(request, doc) {

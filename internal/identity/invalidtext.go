@@ -77,7 +77,9 @@ func valuesByJSONName(v reflect.Value) map[string]reflect.Value {
 	values := map[string]reflect.Value{}
 	if v.Kind() == reflect.Map {
 		for key, value := range v.Seq2() {
-			values[jsonMapKey(key)] = value
+			if name, ok := jsonMapKey(key); ok {
+				values[name] = value
+			}
 		}
 		return values
 	}

@@ -90,6 +90,9 @@ func TestEscapeInRawJSONDoesNotExcuseInvalidText(t *testing.T) {
 			Body string
 		}{withBody{raw}, invalid},
 	}
+	if doc, _ := json.Marshal(invalid); !bytes.Equal(doc, raw) {
+		delete(requests, "marshaler") // since Go 1.27, what the method returns looks like valid text
+	}
 	for _, text := range []string{`"\ufffd` + invalid + `"`, `"\ufffd\ud800"`} {
 		for place, request := range requestsAround(json.RawMessage(text)) {
 			requests[place+" with "+text] = request

@@ -131,7 +131,7 @@ func childByJSONName(v reflect.Value, name string, at valueLocation) (reflect.Va
 		}
 	case v.Kind() == reflect.Map:
 		for key, element := range v.Seq2() {
-			if jsonMapKey(key) == name {
+			if keyName, ok := jsonMapKey(key); ok && keyName == name {
 				return element, at.child("."+name, false)
 			}
 		}

@@ -17,7 +17,7 @@ const (
 )
 
 // Match compares the name of a stored value with the names of the type. The major versions in import
-// paths do not count.
+// paths do not count, and neither does the version of Go.
 //
 // The name of a list, a map or a generic type contains the Go names of its parts, even if they have
 // fixed names. So a part with a fixed name may have had any Go name when the value was stored.
@@ -101,6 +101,15 @@ var (
 	gopkgVersionPattern = regexp.MustCompile(`(gopkg\.in/[\w/-]+?)(?:\.|%2e)v\d+`)
 )
 
+// movedStandardTypes gives each standard type that became an alias its earlier name, because reflection reports
+// the name of the alias's target. TestEveryStandardAliasIsKnown finds the next such type.
+var movedStandardTypes = strings.NewReplacer(
+	"RawMessage = encoding/json/jsontext.Value", "encoding/json.RawMessage", // as an embedded field in a type argument
+	"encoding/json/jsontext.Value", "encoding/json.RawMessage", // since Go 1.27
+)
+
+// withoutVersions returns a form of name that's the same for all versions of Go and of the type's module.
 func withoutVersions(name string) string {
+	name = movedStandardTypes.Replace(name)
 	return gopkgVersionPattern.ReplaceAllString(majorVersionPattern.ReplaceAllString(name, "$1"), "$1")
 }

@@ -1,0 +1,26 @@
+//go:build go1.27 && goexperiment.jsonv2
+
+package canonical
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"unicode/utf8"
+)
+
+// skipMarshalers leaves out what MarshalJSON methods return, such as raw JSON. Marshal replaces nothing in that,
+// and the methods shouldn't run a second time.
+var skipMarshalers = jsonv2.WithMarshalers(jsonv2.MarshalFunc(func(json.Marshaler) ([]byte, error) { return []byte(`""`), nil }))
+
+// ReplacedText reports whether doc, the JSON of v, has U+FFFD in place of invalid UTF-8. Since Go 1.27,
+// [json.Marshal] writes that character unescaped, so [HidesText] can't tell it from one that was already in
+// the text. ReplacedText misses text that a MarshalJSON method replaced.
+func ReplacedText(v any, doc []byte) bool {
+	if !bytes.Contains(doc, []byte(string(utf8.RuneError))) {
+		return false
+	}
+	_, err := jsonv2.Marshal(v, json.DefaultOptionsV1(), jsontext.AllowInvalidUTF8(false), skipMarshalers)
+	return err != nil
+}
