@@ -1,0 +1,144 @@
+package timeouts
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// Path is the route that receives the payments, by POST.
+const Path = "/shop/pay"
+
+type scenario struct {
+	guarantee        idem.Guarantee
+	ending           Ending
+	timeoutIsOutside bool
+	isLate           bool // the first run ends after the timeout
+	outlastsRetry    bool // it's still going when the retry arrives
+}
+
+func (s scenario) String() string {
+	return fmt.Sprintf("timeout outside: %t, late: %t", s.timeoutIsOutside, s.isLate)
+}
+
+// Payment is one request and its retry.
+type Payment struct {
+	// Protect is idem's middleware.
+	Protect func(http.Handler) http.Handler
+	// TimeoutIsOutside is true if the timeout middleware must come before Protect.
+	TimeoutIsOutside bool
+
+	scenario scenario
+	runs     atomic.Int32
+	limits   deadlines
+	mayEnd   chan struct{} // closed when a late first run may continue
+}
+
+// Limit returns a context whose deadline passes when the handler is late, so that no test waits for a clock.
+func (p *Payment) Limit(ctx context.Context) context.Context { return p.limits.add(ctx) }
+
+// Handle does the handler's work, and returns the error for it to return. write receives status 0 if the
+// handler sets none. newError creates the router's own error.
+func (p *Payment) Handle(write func(status int, body string), newError func(status int) error) error {
+	ending := p.scenario.ending
+	if ending.WritesEarly {
+		write(ending.Status, ending.Body)
+	}
+	if p.runs.Add(1) == 1 && p.scenario.isLate {
+		p.limits.expire()
+		<-p.mayEnd
+	}
+
+	switch {
+	case ending.Panics:
+		panic("bug")
+	case ending.WrapsError:
+		return fmt.Errorf("charge: %w", newError(ending.ErrorStatus))
+	case ending.ErrorStatus != 0:
+		return newError(ending.ErrorStatus)
+	case !ending.WritesEarly && (ending.Status != 0 || ending.Body != ""):
+		write(ending.Status, ending.Body)
+	}
+	return ending.Err
+}
+
+const statusBrokenConnection = 0
+
+type response struct {
+	status   int
+	body     string
+	replayed bool
+}
+
+type result struct {
+	first, retry response
+	runs         int32
+}
+
+// pay sends a request and its retry.
+func (r Router) pay(t *testing.T, s scenario) result {
+	t.Helper()
+	logger := slog.New(slog.DiscardHandler)
+	opts := []idem.OperationOption{idem.WithLogger(logger)}
+	if s.guarantee != idem.ExactlyOnce {
+		opts = append(opts, idem.WithLeaseTTL(time.Hour))
+	}
+	op, err := idem.New("payments", newStore(t), s.guarantee, opts...)
+	testenv.Must(t, err)
+	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(logger))
+	testenv.Must(t, err)
+
+	firstEnded := make(chan struct{})
+	endFirst := sync.OnceFunc(func() { close(firstEnded) })
+	p := &Payment{TimeoutIsOutside: s.timeoutIsOutside, scenario: s, mayEnd: make(chan struct{})}
+	p.Protect = func(next http.Handler) http.Handler {
+		protected := protect(next)
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer endFirst()
+			protected.ServeHTTP(w, r)
+		})
+	}
+	url := r.Serve(t, p) + Path
+
+	letRunEnd := sync.OnceFunc(func() { close(p.mayEnd) })
+	defer letRunEnd()
+	if r.Waits {
+		letRunEnd()
+	}
+	first := post(t, url)
+	if !s.outlastsRetry {
+		letRunEnd()
+	}
+	<-firstEnded
+	retry := post(t, url)
+	return result{first: first, retry: retry, runs: p.runs.Load()}
+}
+
+func post(t *testing.T, url string) response {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, http.NoBody)
+	testenv.Must(t, err)
+	request.Header.Set("Idempotency-Key", "pay-42")
+	request.Close = true // net/http would repeat a request with this header if a reused connection broke
+
+	res, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return response{status: statusBrokenConnection}
+	}
+	defer res.Body.Close()
+	body, err := io.ReadAll(res.Body)
+	if err != nil {
+		return response{status: statusBrokenConnection}
+	}
+	return response{status: res.StatusCode, body: string(body), replayed: res.Header.Get("Idempotency-Replayed") != ""}
+}
