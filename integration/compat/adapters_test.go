@@ -36,7 +36,7 @@ func TestModulesOfTheLastReleaseReplayRequestsWithTheMainModule(t *testing.T) {
 	stores.Each(t, []testenv.Name{testenv.SQLite, testenv.Mongo, testenv.DynamoDB}, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		scenarios := []string{"exactly once", "sealed", "protobuf", "gateway", "grpc", "grpc status", "connect", "mcp", "watermill", "river", "asynq"}
-		want := readFixture(t, lastRelease, store).Answers
+		want := readFixture(t, lastWithFullFixtures, store).Answers
 		place := newPlace(t, store)
 		first := call[map[string]report](t, mainModuleOnly, "first", place, scenarios...)
 		again := call[map[string]report](t, mainModuleOnly, "again", place, scenarios...)

@@ -12,7 +12,7 @@ rm -rf "$2/integration"
 mkdir -p "$2/integration/compat"
 cp -r integration/compat/caller "$2/integration/compat"
 
-language=$(go env GOVERSION | grep -oE '[0-9]+\.[0-9]+' | head -n 1).0
+language=$(sed -n 's/^go //p' go.work)
 printf 'go %s\n\nuse .\n' "$language" >"$2/go.work"
 {
   printf 'module %s\n\ngo %s\n\n' $module "$language"

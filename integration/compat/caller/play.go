@@ -52,6 +52,8 @@ func playAll(ctx context.Context, at place, first bool, names []string) map[stri
 	maps.Copy(all, ofNewerRecords)
 	maps.Copy(all, ofNotes)
 	maps.Copy(all, ofScopes)
+	maps.Copy(all, ofCommitMarks)
+	maps.Copy(all, ofStoredValues)
 
 	for _, name := range names {
 		p := &play{name: name, key: "order-7", place: at, store: store, first: first, ended: make(chan string)}
