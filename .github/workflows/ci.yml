@@ -21,8 +21,9 @@ jobs:
       matrix:
         include:
           - {target: test-more RACE=1, go: "1.26"}
+          - {target: test-more RACE=1, go: "1.27"}
           - {target: compat, go: "1.26"}
-          - {target: lint, go: "1.26"}
+          - {target: lint, go: "1.27"}
           - {target: platforms, go: "1.26"}
           - {target: test-oldest, go: "1.25"}
     # As root on Debian, the servers and their clients come from the same packages, so pg_dump fits its server.

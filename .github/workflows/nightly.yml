@@ -56,6 +56,26 @@ jobs:
       - run: scripts/install-programs
       - run: scripts/services run mysql -- go test -count=1 -parallel=16 -timeout=45m ./drivers/sql/...
 
+  # Users upgrade Go and their libraries without waiting for us, so find out first what that breaks.
+  newest:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: golang:bookworm # the newest release of Go
+      options: --init --shm-size=6g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory '*'
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: scripts/install-programs
+      - run: make newest >>"$GITHUB_STEP_SUMMARY"
+      - run: make test-more
+
   vulnerabilities:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
