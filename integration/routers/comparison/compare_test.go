@@ -216,7 +216,7 @@ func judge(t *testing.T, all [][]difference) {
 func TestEachLimitIsDocumented(t *testing.T) {
 	t.Parallel()
 	var words []string
-	for _, file := range []string{"idemhttp/doc.go", "idemgin/idemgin.go", "idemecho4/idemecho4.go"} {
+	for _, file := range []string{"idemhttp/doc.go", "idemgin/idemgin.go", "idemecho4/idemecho4.go", "idemfiber3/idemfiber3.go"} {
 		source, err := os.ReadFile("../../../transports/" + file)
 		testenv.Must(t, err)
 		words = append(words, strings.Fields(strings.ReplaceAll(string(source), "//", ""))...)

@@ -59,6 +59,14 @@ var limits = []limit{
 		swallows := d.inside && strings.Contains(d.handler, "error")
 		return d.router == "gin" && d.middleware == "timeout" && (keepsStatus || swallows || d.handler == "stream")
 	}},
+	{"gzip middleware sends the current status", func(d difference) bool {
+		setsNoStatus := is(d.handler, "panic", "named error", "wrapped named error", "unnamed error", "unknown error", "transient error")
+		return d.router == "gin" && d.middleware == "compression" && setsNoStatus && (!d.duplicate || d.handler == "panic" && !d.inside)
+	}},
+	{"including streams, are sent only once they're complete", func(d difference) bool {
+		// Fiber's etag middleware skips a stream, but finds a complete body.
+		return d.router == "Fiber 3" && d.middleware == "etag" && !d.inside && d.handler == "stream" && d.aspect == "header Etag" && d.want == ""
+	}},
 	{"if the middleware wraps an entire router", func(d difference) bool {
 		return d.router == "net/http" && d.handler == unrouted && d.inside && d.aspect == "replayed"
 	}},
