@@ -20,13 +20,16 @@ var programArgument = map[string]int{"testenv.NeedProgram": 1, "exec.LookPath": 
 // alwaysThere are the programs without which the scripts themselves do not run.
 var alwaysThere = []string{"go", "sh", "bash"}
 
-func TestInstallScriptHasEachProgramThatATestRuns(t *testing.T) {
+// runByMake lists the programs that the checks need although no Go code runs them. The race detector needs gcc.
+var runByMake = []string{"gcc", "make", "shellcheck"}
+
+func TestInstallScriptHasExactlyTheProgramsThatTheChecksRun(t *testing.T) {
 	t.Parallel()
 	listed, err := exec.CommandContext(t.Context(), root+"/scripts/install-programs", "--list").Output()
 	testenv.Must(t, err)
 	installed := append(strings.Fields(string(listed)), alwaysThere...)
 
-	found := 0
+	used := slices.Concat(alwaysThere, runByMake)
 	eachGoFile(t, func(name string, file *ast.File) {
 		for node := range ast.Preorder(file) {
 			call, ok := node.(*ast.CallExpr)
@@ -47,12 +50,14 @@ func TestInstallScriptHasEachProgramThatATestRuns(t *testing.T) {
 			case !slices.Contains(installed, program):
 				t.Errorf("%s runs %s: add it to scripts/install-programs", name, program)
 			default:
-				found++
+				used = append(used, program)
 			}
 		}
 	})
-	if found == 0 {
-		t.Error("no test runs a program")
+	for _, program := range installed {
+		if !slices.Contains(used, program) {
+			t.Errorf("no test runs %s: remove it from scripts/install-programs", program)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ package main
 
 import (
 	"log"
+	"slices"
 
 	"entgo.io/ent/entc"
 	"entgo.io/ent/entc/gen"
@@ -19,6 +20,11 @@ func main() {
 		log.Fatal(err)
 	}
 	storage.SchemaMode &^= gen.Migrate
+
+	// Nothing imports the packages that these templates generate.
+	gen.GraphTemplates = slices.DeleteFunc(gen.GraphTemplates, func(t gen.GraphTemplate) bool {
+		return slices.Contains([]string{"enttest", "hook", "runtime/pkg"}, t.Name)
+	})
 
 	config := &gen.Config{Storage: storage, Features: []gen.Feature{gen.FeatureLock, gen.FeatureExecQuery}}
 	if err := entc.Generate("./schema", config); err != nil {
