@@ -6,9 +6,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
@@ -50,16 +48,6 @@ func TestMessageThatIsRetriedForEverIsFound(t *testing.T) {
 	}
 }
 
-func TestReportOfAMisusedTransactionFailsTheTest(t *testing.T) {
-	t.Parallel()
-	got := plainReport(t, func(p *Process) Call {
-		return execute(p, idem.ExactlyOnce, func(context.Context) (string, error) { return "written on the pool", nil })
-	}, WithStore(openSQLite))
-	if !strings.Contains(got, "misused transaction") {
-		t.Errorf("got %q, want idem's report", got)
-	}
-}
-
 func TestErrorThatAFunctionOfLaterSwallowsIsNamed(t *testing.T) {
 	t.Parallel()
 	got := reports(t, func(p *Process) Call {
@@ -92,11 +80,6 @@ func TestLaterWithoutResumeIsFound(t *testing.T) {
 	if report := got["outage before publish"]; !strings.Contains(report, "call Process.Resume") {
 		t.Errorf("got %q, want the advice to run Resume", report)
 	}
-}
-
-func openSQLite(tb testing.TB) driver.Driver {
-	tb.Helper()
-	return stores.Open(tb, testenv.SQLite)
 }
 
 // mailing sends a mail in a job after a booking. g is the guarantee of the nested call that sends it.

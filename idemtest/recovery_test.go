@@ -9,7 +9,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // wantVerdict runs a schedule with two faults. want is the first line of its report, or "" if it must pass.
@@ -88,7 +87,7 @@ func TestCallThatWaitsForItsCallerIsNotResumed(t *testing.T) {
 
 func TestProcessCannotResumeIfItsStoreCannot(t *testing.T) {
 	t.Parallel()
-	w := new(config).newWorld(opaque{stores.Memory(t)}, faultSchedule{})
+	w := new(config).newWorld(opaque{plainMemory(t)}, faultSchedule{})
 	if _, resumes := driver.As[driver.Resumer](w.newProcess().Store()); resumes {
 		t.Error("got a driver.Resumer, want none")
 	}

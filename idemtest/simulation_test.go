@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -14,9 +15,17 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
+
+// plainMemory returns a memory store without the wrapper that openMemory adds.
+func plainMemory(tb testing.TB) driver.Driver {
+	tb.Helper()
+	store, err := idemmemory.New()
+	testenv.Must(tb, err)
+	return store
+}
 
 // opaque is a wrapper without a method Unwrap.
 type opaque struct{ driver.Driver }
@@ -31,7 +40,7 @@ func TestCallBehindAnOpaqueWrapperNeedsTheContextOfTheTest(t *testing.T) {
 	t.Parallel()
 	for ownContext, want := range map[bool]string{false: "", true: "a call escaped the simulation: a wrapper hides Process.Store from its operation"} {
 		got := plainReport(t, func(p *Process) Call {
-			op, err := idem.NewOperation("payments", opaque{p.Store()}, idem.AtLeastOnce)
+			op, err := idem.New("payments", opaque{p.Store()}, idem.AtLeastOnce)
 			p.Must(err)
 			charge := p.Effect("charge", Keyed())
 			return Func(func(ctx context.Context) (string, error) {
@@ -49,7 +58,8 @@ func TestCallBehindAnOpaqueWrapperNeedsTheContextOfTheTest(t *testing.T) {
 
 func TestEffectOfAnOperationOnAnotherStoreFailsTheTest(t *testing.T) {
 	t.Parallel()
-	events := stores.Operation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+	events, err := idem.New("events", plainMemory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	testenv.Must(t, err)
 	got := plainReport(t, func(p *Process) Call {
 		publish := p.Effect("publish", Keyed())
 		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
@@ -108,7 +118,7 @@ func TestWarningOfVerifyIsLoggedOnceForAllSchedules(t *testing.T) { //nolint:tpa
 		})
 	}, WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
-		return warning{stores.Memory(tb)}
+		return warning{plainMemory(tb)}
 	}))
 	if got := logged.Lines("writes may be lost"); len(got) != 1 {
 		t.Errorf("got the warning %d times, want once", len(got))

@@ -84,7 +84,7 @@ func open(t *testing.T, address string) driver.Driver {
 
 func operation(t *testing.T, d driver.Driver, name idem.Alias, g idem.Guarantee) *idem.Operation {
 	t.Helper()
-	op, err := idem.NewOperation(name, d, g)
+	op, err := idem.New(name, d, g)
 	testenv.Must(t, err)
 	return op
 }

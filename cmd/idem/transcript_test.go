@@ -131,7 +131,7 @@ func guideStore(t *testing.T) string {
 	address := newFile(t)
 	d := open(t, address)
 	on := func(name idem.Alias, g idem.Guarantee) *idem.Operation {
-		op, err := idem.NewOperation(name, d, g, idem.WithOwner(func(context.Context) string { return "api-7" }))
+		op, err := idem.New(name, d, g, idem.WithOwner(func(context.Context) string { return "api-7" }))
 		testenv.Must(t, err)
 		return op
 	}

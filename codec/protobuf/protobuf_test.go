@@ -37,7 +37,7 @@ func TestReplayReturnsTheFirstMessage(t *testing.T) {
 	t.Parallel()
 	store, err := idemmemory.New()
 	testenv.Must(t, err)
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithCodec(protobuf.New()))
+	op, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithCodec(protobuf.New()))
 	testenv.Must(t, err)
 	runs := 0
 	for range 2 {
@@ -86,7 +86,7 @@ func FuzzDecode(f *testing.F) {
 
 func ExampleNew() {
 	store, _ := idemmemory.New()
-	op, _ := idem.NewOperation("payments", store, idem.AtLeastOnce, idem.WithCodec(protobuf.New()))
+	op, _ := idem.New("payments", store, idem.AtLeastOnce, idem.WithCodec(protobuf.New()))
 	for range 2 {
 		receipt, err := idem.Execute(context.Background(), "pay-42", func(context.Context) (*wrapperspb.StringValue, error) {
 			fmt.Println("charging")

@@ -69,7 +69,7 @@ func TestAtMostOnceFunctionDoesNotRunAgainWithinItsRetentionLessTheSkew(t *testi
 		t.Helper()
 		runs := 0
 		call := func(s *Store, want int) {
-			op, err := idem.NewOperation("payments", s, idem.AtMostOnce, idem.WithRetention(time.Hour))
+			op, err := idem.New("payments", s, idem.AtMostOnce, idem.WithRetention(time.Hour))
 			testenv.Must(t, err)
 			if got, err := charge(t.Context(), op, "order", &runs); got != want || err != nil {
 				t.Errorf("the call returned %d, %v; want %d", got, err, want)

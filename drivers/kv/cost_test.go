@@ -46,7 +46,7 @@ func TestCallsTakeAKnownNumberOfRequests(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				backend, requests := counted(&kvmem.Backend{Kind: c.kind})
-				op, err := idem.NewOperation("payments", newStore(t, backend), c.guarantee, c.options...)
+				op, err := idem.New("payments", newStore(t, backend), c.guarantee, c.options...)
 				testenv.Must(t, err)
 				var options []idem.WrapOption
 				if c.resumable {

@@ -103,7 +103,7 @@ func TestAtMostOnceFunctionRunsOnceWhicheverReplyIsLost(t *testing.T) {
 					}
 					return nil
 				}})
-				op, err := idem.NewOperation("payments", store, idem.AtMostOnce)
+				op, err := idem.New("payments", store, idem.AtMostOnce)
 				testenv.Must(t, err)
 
 				runs := 0

@@ -42,7 +42,7 @@ func TestCallsAloneRemoveAllThatHasExpired(t *testing.T) {
 	t.Parallel()
 	inBubbleForEachKind(t, func(t *testing.T, b *kvmem.Backend) {
 		t.Helper()
-		op, err := idem.NewOperation("payments", newStore(t, b), idem.AtLeastOnce, idem.WithTombstone(day))
+		op, err := idem.New("payments", newStore(t, b), idem.AtLeastOnce, idem.WithTombstone(day))
 		testenv.Must(t, err)
 		key := func(id string) (string, error) { return id, nil }
 		pay, err := idem.Wrap(op, "pay", key, func(ctx context.Context, _ string) (int, error) {
@@ -54,7 +54,7 @@ func TestCallsAloneRemoveAllThatHasExpired(t *testing.T) {
 			testenv.Must(t, err)
 		}
 
-		lasting, err := idem.NewOperation("lasting", newStore(t, b), idem.AtMostOnce)
+		lasting, err := idem.New("lasting", newStore(t, b), idem.AtMostOnce)
 		testenv.Must(t, err)
 		const days = 5
 		for i := range days {
@@ -73,7 +73,7 @@ func TestResumeRunsWhatLaterHasStored(t *testing.T) {
 	t.Parallel()
 	inBubbleForEachKind(t, func(t *testing.T, b *kvmem.Backend) {
 		t.Helper()
-		op, err := idem.NewOperation("events", newStore(t, b), idem.AtLeastOnce)
+		op, err := idem.New("events", newStore(t, b), idem.AtLeastOnce)
 		testenv.Must(t, err)
 		var runs atomic.Int64
 		key := func(id string) (string, error) { return id, nil }

@@ -61,7 +61,7 @@ func TestOpenTransactionThatRepeatsCallsDoesNotHoldThemUp(t *testing.T) {
 	t.Parallel()
 	const calls = 10
 	a := newApp(t, at(t, testenv.Mongo))
-	op, err := idem.NewOperation("events", a.store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	op, err := idem.New("events", a.store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 	var sent atomic.Int64
 	publish, err := idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {

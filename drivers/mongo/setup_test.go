@@ -115,7 +115,7 @@ func newApp(t *testing.T, opts *options.ClientOptions) *app {
 
 func on(t *testing.T, alias idem.Alias, store driver.Driver, g idem.Guarantee) idem.ExecuteOption {
 	t.Helper()
-	op, err := idem.NewOperation(alias, store, g)
+	op, err := idem.New(alias, store, g)
 	testenv.Must(t, err)
 	return idem.On(op)
 }

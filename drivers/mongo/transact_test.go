@@ -178,7 +178,7 @@ func TestIgnoredErrorDoesNotRunTheFunctionAgain(t *testing.T) {
 func TestConsumerDoesNotTakeAnIgnoredErrorForAnOutage(t *testing.T) {
 	t.Parallel()
 	a := newApp(t, at(t, testenv.Mongo))
-	op, err := idem.NewOperation("messages", a.store, idem.ExactlyOnce)
+	op, err := idem.New("messages", a.store, idem.ExactlyOnce)
 	testenv.Must(t, err)
 
 	runs := 0

@@ -34,7 +34,7 @@ func TestAHookOfThePoolSeesTheContextOfEachCall(t *testing.T) {
 	store, err := idempgx.New(ctx, pool)
 	testenv.Must(t, err)
 	defer func() { _ = store.Close() }()
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	op, err := idem.New("payments", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 
 	var all sync.WaitGroup
@@ -74,7 +74,7 @@ func TestTracerGetsTheContextOfEachCallAndItsPanicReachesTheCaller(t *testing.T)
 	store, err := idempgx.New(new(batch.Probe).Into(ctx), pool, idemsql.WithSweep(0))
 	testenv.Must(t, err)
 	defer func() { _ = store.Close() }()
-	op, err := idem.NewOperation("payments", store, idem.AtMostOnce)
+	op, err := idem.New("payments", store, idem.AtMostOnce)
 	testenv.Must(t, err)
 
 	for i := range 5 {

@@ -37,9 +37,9 @@ func TestHookRefusesOnlyStatementsOfTheProgramBesideItsTransaction(t *testing.T)
 	testenv.Must(t, err)
 	t.Cleanup(pool.Close)
 	store := openStore(t, pool)
-	orders, err := idem.NewOperation("orders", store, idem.ExactlyOnce)
+	orders, err := idem.New("orders", store, idem.ExactlyOnce)
 	testenv.Must(t, err)
-	mails, err := idem.NewOperation("mails", store, idem.AtLeastOnce)
+	mails, err := idem.New("mails", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	onPool := func(ctx context.Context) error {
 		_, err := pool.Exec(ctx, "SELECT 1")
@@ -87,7 +87,7 @@ func TestFunctionThatWaitsForItsOwnConnectionIsTold(t *testing.T) {
 
 	s := newShop(t)
 	var err error
-	s.op, err = idem.NewOperation("shop", s.store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.NewTextHandler(logged, nil))))
+	s.op, err = idem.New("shop", s.store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.NewTextHandler(logged, nil))))
 	testenv.Must(t, err)
 	err = s.do(ctx, func(ctx context.Context, _ pgx.Tx) error { return s.pool.Ping(ctx) })
 	if !errors.Is(err, context.Canceled) {

@@ -87,9 +87,9 @@ func TestLaterWritesWhereThePathLedWhenTheKeyWasClaimed(t *testing.T) {
 					opts = append(opts, idemsql.WithPassiveHooks())
 				}
 				store := openStore(t, pool, opts...)
-				orders, err := idem.NewOperation("orders", store, idem.ExactlyOnce)
+				orders, err := idem.New("orders", store, idem.ExactlyOnce)
 				testenv.Must(t, err)
-				outbox, err := idem.NewOperation("events", openStore(t, pool, append(opts, idemsql.WithTable(c.outbox))...), idem.AtLeastOnce)
+				outbox, err := idem.New("events", openStore(t, pool, append(opts, idemsql.WithTable(c.outbox))...), idem.AtLeastOnce)
 				testenv.Must(t, err)
 				announce, err := idem.Later(outbox, "announce", idem.KeyOf(func(id string) string { return id }),
 					func(context.Context, string) error { return nil })

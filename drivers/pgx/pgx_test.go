@@ -62,7 +62,7 @@ func newShop(t *testing.T, opts ...idemsql.Option) *shop {
 	s.store = openStore(t, s.pool, opts...)
 
 	var err error
-	s.op, err = idem.NewOperation("shop", s.store, idem.ExactlyOnce)
+	s.op, err = idem.New("shop", s.store, idem.ExactlyOnce)
 	testenv.Must(t, err)
 	return s
 }
@@ -185,7 +185,7 @@ func TestCallOnAPoolOfOneTakesTwoRoundTrips(t *testing.T) {
 	testenv.Must(t, err)
 
 	for name, store := range map[idem.Alias]driver.Driver{"standard": standard, "native": openStore(t, pool)} {
-		op, err := idem.NewOperation(name, store, idem.AtLeastOnce)
+		op, err := idem.New(name, store, idem.AtLeastOnce)
 		testenv.Must(t, err)
 		least := 100
 		for i := range 8 { // some calls prepare, ping or sweep

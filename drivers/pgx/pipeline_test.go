@@ -59,7 +59,7 @@ func (s *shop) behindProxy(t *testing.T, mode string, configure func(*pgxpool.Co
 	t.Cleanup(pool.Close)
 
 	far := &shop{url: s.url, pool: s.pool, store: openStore(t, pool, append(opts, idemsql.WithSweep(0))...)}
-	far.op, err = idem.NewOperation("shop", far.store, idem.ExactlyOnce)
+	far.op, err = idem.New("shop", far.store, idem.ExactlyOnce)
 	testenv.Must(t, err)
 	return far, proxy
 }

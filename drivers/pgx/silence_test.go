@@ -60,7 +60,7 @@ func fill(t *testing.T, pool *pgxpool.Pool) (release func()) {
 
 func leasedCalls(t *testing.T, store driver.Driver) func(ctx context.Context, key string) error {
 	t.Helper()
-	op, err := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	op, err := idem.New("orders", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 	return func(ctx context.Context, key string) error {
 		return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(op))
@@ -113,7 +113,7 @@ func TestPoolClosesAlthoughARequestHasNoAnswer(t *testing.T) {
 	t.Parallel()
 	pool, proxy, opts := farPool(t)
 	store := openStore(t, pool, opts...)
-	op, err := idem.NewOperation("orders", store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	op, err := idem.New("orders", store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 
 	pool.Reset()

@@ -63,7 +63,7 @@ func fill(b *testing.B, orders int) *service {
 	now := time.Now()
 	store, err := idemkv.New(open(b), idemkv.WithClock(func() time.Time { return now }))
 	testenv.Must(b, err)
-	op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+	op, err := idem.New("payments", store, idem.AtLeastOnce)
 	testenv.Must(b, err)
 
 	s := &service{b: b, store: store}

@@ -32,7 +32,7 @@ func TestAtMostOnceFunctionsRunOnceAlthoughTheLeaderIsKilled(t *testing.T) {
 		clock := func() time.Time { return time.Now().Add(time.Duration(process) * time.Second / 2) }
 		store, err := idemkv.New(etcddriver.New(cluster.ClientOfAll(), "idem/"), idemkv.WithClock(clock), idemkv.WithClockSkew(time.Second))
 		testenv.Must(t, err)
-		op, err := idem.NewOperation("payments", store, idem.AtMostOnce, idem.WithLeaseTTL(time.Hour), idem.WithMaxLease(time.Hour),
+		op, err := idem.New("payments", store, idem.AtMostOnce, idem.WithLeaseTTL(time.Hour), idem.WithMaxLease(time.Hour),
 			idem.WithLogger(slog.New(slog.DiscardHandler)))
 		testenv.Must(t, err)
 		operations = append(operations, op)

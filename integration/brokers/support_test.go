@@ -80,7 +80,7 @@ func (do task) consume() error {
 	if do.Guarantee != idem.ExactlyOnce {
 		opts = append(opts, idem.WithLeaseTTL(lease))
 	}
-	op, err := idem.NewOperation("orders", store, do.Guarantee, opts...)
+	op, err := idem.New("orders", store, do.Guarantee, opts...)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func TestLostConnectionIsTransientForEveryStore(t *testing.T) {
 	closed := open(t, "sqlite", ":memory:")
 	testenv.Must(t, closed.Close())
 	for where, store := range map[string]driver.Driver{"memory": memory, "Redis": redis, "SQLite": sqlite} {
-		op := stores.Operation(t, "broken", store, idem.AtLeastOnce)
+		op := stores.LenientOperation(t, "broken", store, idem.AtLeastOnce)
 		for _, broken := range []error{
 			sqldriver.ErrBadConn, sql.ErrConnDone, closed.PingContext(t.Context()), mysql.ErrInvalidConn, io.EOF, rueidis.ErrClosing,
 		} {

@@ -46,7 +46,8 @@ type provoked struct {
 func (rows table) check(t *testing.T) {
 	t.Helper()
 	store := stores.Memory(t)
-	op := stores.Operation(t, "classified", store, idem.AtLeastOnce)
+	// Under idem.New, every undeclared error is transient, so the default classifier would go untested.
+	op := stores.LenientOperation(t, "classified", store, idem.AtLeastOnce)
 	for name, row := range rows {
 		if row.err == nil {
 			t.Errorf("%s: there was no error", name)

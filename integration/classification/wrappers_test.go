@@ -24,7 +24,7 @@ func TestTransientErrorsOfOtherHTTPClientsAndListsAreNotStored(t *testing.T) {
 	retrying := &retryablehttp.Client{HTTPClient: server.Client(), CheckRetry: retryablehttp.DefaultRetryPolicy}
 	_, gaveUp := retrying.Get(server.URL) //nolint:bodyclose // there is no response
 
-	op := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce)
+	op := stores.LenientOperation(t, "payments", stores.Memory(t), idem.AtLeastOnce)
 	for name, err := range map[string]error{
 		"retryablehttp":          gaveUp,
 		"fasthttp, closed":       fasthttp.ErrConnectionClosed,

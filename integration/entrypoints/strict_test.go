@@ -3,8 +3,6 @@ package entrypoints_test
 import (
 	"fmt"
 	"testing"
-
-	"github.com/idem-go/idem"
 )
 
 // Of the differences that the comment of idem.NewOperation lists, the table has one: an error that the program has not declared.
@@ -12,7 +10,10 @@ func TestStrictDiffersOnlyInUndeclaredErrors(t *testing.T) {
 	t.Parallel()
 	eachCell(t, func(t *testing.T, endingName string, c cell) {
 		t.Helper()
-		strict := c.play(t, idem.Strict())
+		if endingName == storedUndeclared {
+			return
+		}
+		strict := c.play(t)
 		if endingName == undeclared {
 			if strict.stored() || strict.unknown() != c.mode.holds {
 				t.Errorf("the record is %v, want that of a transient error", strict.record.State)
@@ -20,6 +21,7 @@ func TestStrictDiffersOnlyInUndeclaredErrors(t *testing.T) {
 			return
 		}
 
+		c.ending.lenient = true
 		if usual := c.play(t); strict.behaviour() != usual.behaviour() {
 			t.Errorf("with Strict: %s\nwithout:     %s", strict.behaviour(), usual.behaviour())
 		}

@@ -31,7 +31,7 @@ func (p payment) pay(ctx context.Context, crasher *faults.Crasher) error {
 	}
 	defer func() { _ = store.Close() }()
 
-	op, err := idem.NewOperation("payments", faults.WithPoints(store.Driver, crasher), idem.ExactlyOnce, idem.WithWait(patience))
+	op, err := idem.New("payments", faults.WithPoints(store.Driver, crasher), idem.ExactlyOnce, idem.WithWait(patience))
 	if err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ func TestVerifyNamesWeakConcernsOfTheServer(t *testing.T) {
 func TestFunctionThatOutlivesItsTransactionRunsOnce(t *testing.T) {
 	t.Parallel()
 	cluster := startCluster(t, 0, 1, shortTransactions)
-	op, err := idem.NewOperation("slow", mongotest.Store(t, mongotest.Connect(t, cluster.URL()), "records"), idem.ExactlyOnce)
+	op, err := idem.New("slow", mongotest.Store(t, mongotest.Connect(t, cluster.URL()), "records"), idem.ExactlyOnce)
 	testenv.Must(t, err)
 
 	runs := 0
@@ -105,7 +105,7 @@ func TestFunctionThatOutlivesItsTransactionRunsOnce(t *testing.T) {
 func TestServerDeletesOnlyExpiredRecords(t *testing.T) {
 	t.Parallel()
 	db := mongotest.Connect(t, startCluster(t, 0, 1, "--setParameter=ttlMonitorSleepSecs=1").URL())
-	op, err := idem.NewOperation("kept", mongotest.Store(t, db, "records"), idem.AtLeastOnce)
+	op, err := idem.New("kept", mongotest.Store(t, db, "records"), idem.AtLeastOnce)
 	testenv.Must(t, err)
 	for key, retention := range map[string]time.Duration{"hour": time.Hour, "day": 24 * time.Hour, "ever": driver.RetainForever} {
 		_, err := idem.Execute(t.Context(), key, func(context.Context) (int, error) { return 1, nil }, idem.On(op), idem.WithRetention(retention))
@@ -141,7 +141,7 @@ func TestNoCallGetsAnOutcomeThatAFailoverCouldUndo(t *testing.T) {
 		}
 	}
 	pay := func(ctx context.Context, g idem.Guarantee, receipt string) (string, error) {
-		op, err := idem.NewOperation("payments", store, g)
+		op, err := idem.New("payments", store, g)
 		testenv.Must(t, err)
 		return idem.Execute(ctx, "key", func(context.Context) (string, error) { return receipt, nil }, idem.On(op))
 	}

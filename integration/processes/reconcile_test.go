@@ -21,8 +21,8 @@ import (
 // unknown, the operation reads the ledger to find out whether the card was
 // charged.
 func held(d driver.Driver, ledger string, killAt killPoint) (*idem.Operation, error) {
-	return idem.NewOperation("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
-		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
+	return idem.New("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
+		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcileAfter(0), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
 			if err := effect(ledger+".asked", key, killAt); err != nil {
 				return idem.Outcome{}, err
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 func trips(d driver.Driver) (*idem.Operation, error) {
-	return idem.NewOperation("trips", d, idem.AtLeastOnce, idem.WithWait(time.Minute))
+	return idem.New("trips", d, idem.AtLeastOnce, idem.WithWait(time.Minute))
 }
 
 // trip returns a function with three steps, each of which has an effect.

@@ -255,7 +255,7 @@ func (b *bank) start(keys, ledger driver.Driver) {
 		if b.strict {
 			opts = append(opts, strictOptions(g)...)
 		}
-		return stores.Operation(t, alias, store, g, opts...)
+		return stores.LenientOperation(t, alias, store, g, opts...)
 	}
 	leased := func(alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 		if !b.strict {

@@ -136,9 +136,9 @@ func playNesting(t *testing.T, places []driver.Driver, name string, root *node, 
 		if g != idem.ExactlyOnce {
 			own = append(slices.Clone(opts), idem.ReplayableSentinel("declined", errDeclined))
 		}
-		p.operations = append(p.operations, stores.Operation(t, "calls", store, g, own...))
+		p.operations = append(p.operations, stores.LenientOperation(t, "calls", store, g, own...))
 
-		events := stores.Operation(t, "events", store, idem.AtLeastOnce, opts...)
+		events := stores.LenientOperation(t, "events", store, idem.AtLeastOnce, opts...)
 		send, err := idem.Later(events, "send", idem.KeyOf(ofTenant), func(ctx context.Context, path string) error {
 			p.passOn(ctx, path)
 			return nil

@@ -176,7 +176,7 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 	if setup.holds {
 		opts = append(opts, idem.WithFailurePolicy(idem.PolicyHold))
 	}
-	op := stores.Operation(c.t, idem.Alias(fmt.Sprint("payments-", i)), store, setup.guarantee, opts...)
+	op := stores.LenientOperation(c.t, idem.Alias(fmt.Sprint("payments-", i)), store, setup.guarantee, opts...)
 
 	protection := idem.WithInputFingerprint()
 	if setup.resumable {

@@ -72,7 +72,7 @@ func TestInvalidConfigurationIsRefused(t *testing.T) {
 
 func TestMissingPrincipalIsLogged(t *testing.T) {
 	t.Parallel()
-	op := operation(t, stores.Memory(t), idem.AtLeastOnce)
+	op := stores.LenientOperation(t, "payments", stores.Memory(t), idem.AtLeastOnce)
 	var said strings.Builder
 	log := idemgrpc.WithLogger(slog.New(slog.NewTextHandler(&said, nil)))
 	_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: op}, log)

@@ -91,7 +91,7 @@ func TestOrdinaryHandlerBehavesAsWithoutIdem(t *testing.T) {
 				for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 					for _, key := range []string{"", "k"} {
 						store := &conflictingStore{Driver: stores.Open(t, testenv.SQLite), conflicts: h.conflicts}
-						with := p.observe(t, operation(t, store, g, idem.Strict()), h.serve, key)
+						with := p.observe(t, operation(t, store, g), h.serve, key)
 						if isException := h.differs != nil && h.differs(p, g, key != ""); (with != without) != isException {
 							t.Errorf("%v with the key %q: got %s, and without idem %s; is it an exception? %v", g, key, with, without, isException)
 						}

@@ -21,7 +21,7 @@ func TestCallWithoutAKeyIsNotToldToRetryAfterALostCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lossy := faults.Inject(stores.Open(t, testenv.SQLite), func(faults.Call) faults.CallFault { return faults.CallFault{After: true} })
 		protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: operation(t, lossy, idem.ExactlyOnce)},
-			idemgrpc.WithOptionalKey(), idemgrpc.WithLogger(quiet))
+			idemgrpc.WithOptionalKey(), idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet))
 		testenv.Must(t, err)
 
 		_, err = protect(t.Context(), request("500"), &grpc.UnaryServerInfo{FullMethod: unary},

@@ -43,7 +43,7 @@ func (do task) serve() error {
 	if do.Dies {
 		d = faults.WithLapsedLeases(d)
 	}
-	op, err := idem.NewOperation("payments", d, do.Guarantee, idem.WithWait(time.Minute))
+	op, err := idem.New("payments", d, do.Guarantee, idem.WithWait(time.Minute))
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func packedMap(t *testing.T, names ...string) proto.Message {
 func TestOrderOfAMapInsideAnAnyDoesNotMatter(t *testing.T) {
 	t.Parallel()
 	store := stores.Memory(t)
-	op, err := idem.NewOperation("checks", store, idem.AtLeastOnce)
+	op, err := idem.New("checks", store, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	send := func(key string, request proto.Message, opts ...idemgrpc.Option) error {
 		info := &grpc.UnaryServerInfo{FullMethod: grpc_health_v1.Health_Check_FullMethodName}

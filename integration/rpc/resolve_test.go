@@ -41,7 +41,7 @@ func TestRetryGetsTheAnswerThatWasRecorded(t *testing.T) {
 		for _, by := range []string{"the server", "another process", "WithReconcile"} {
 			var opts []idem.OperationOption
 			if by == "WithReconcile" {
-				opts = append(opts, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return c.outcome, nil }))
+				opts = append(opts, idem.WithReconcileAfter(0), idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return c.outcome, nil }))
 			}
 			op := operation(t, stores.Memory(t), idem.AtMostOnce, opts...)
 			s := lostCall(t, op)

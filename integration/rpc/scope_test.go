@@ -59,7 +59,7 @@ func TestInvalidScopeIsRefused(t *testing.T) {
 		"methods that share a scope must use the same one":     {idemgrpc.WithScope("charges", unary, cacheable)},
 		`WithScope("` + unary + `"): `:                         {idemgrpc.WithScope(unary, cacheable)},
 	} {
-		_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: one, cacheable: two}, opts...)
+		_, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: one, cacheable: two}, append(opts, idemgrpc.WithoutPrincipal())...)
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
 		}

@@ -19,7 +19,7 @@ import (
 func TestStrictRefusesAGRPCInterceptorThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
 	t.Parallel()
 	methods := map[string]*idem.Operation{
-		pb.TestService_UnaryCall_FullMethodName: stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.Strict()),
+		pb.TestService_UnaryCall_FullMethodName: stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce),
 	}
 	if _, err := idemgrpc.UnaryServerInterceptor(methods); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "idemgrpc.WithPrincipal") {
 		t.Errorf("got %v, want ErrConfig that names the option", err)
@@ -35,7 +35,7 @@ func TestStrictRefusesAGRPCCallWithARandomKey(t *testing.T) {
 		sent++
 		return nil
 	}
-	payments := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.Strict(), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	payments := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	pay := func(purpose string) error {
 		return idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 			return idemgrpc.UnaryClientInterceptor()(idem.ContextWithPurpose(ctx, purpose), pb.TestService_UnaryCall_FullMethodName, nil, nil, nil, send)

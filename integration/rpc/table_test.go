@@ -146,7 +146,7 @@ var answerRules = map[string]rule{
 			s.call(key, "500")
 			return s.call(key, "500")
 		}
-		if a := fails("domain", errors.New("declined")); g == idem.ExactlyOnce { // the transaction was rolled back
+		if a := fails("domain", idem.Permanent(errors.New("declined"))); g == idem.ExactlyOnce { // the transaction was rolled back
 			if a.body != "done" {
 				t.Errorf("got %+v, want the body \"done\"", a)
 			}

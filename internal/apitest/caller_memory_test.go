@@ -38,7 +38,7 @@ func TestCallKeepsNoMemoryOfItsCaller(t *testing.T) {
 		"store": nil, "local cache": {idem.WithLocalCache(10)}, "raw codec": {idem.WithCodec(codec.Raw())}, "JSON": {idem.WithCodec(codec.JSON())},
 	} {
 		b := new(buffers)
-		op, err := idem.NewOperation(idem.Alias(b.text("payments")), spy.New(t), idem.AtLeastOnce, append(opts, idem.WithKeySpace(b.text("space")))...)
+		op, err := idem.New(idem.Alias(b.text("payments")), spy.New(t), idem.AtLeastOnce, append(opts, idem.WithKeySpace(b.text("space")))...)
 		testenv.Must(t, err)
 		b.overwrite()
 

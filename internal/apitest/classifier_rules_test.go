@@ -34,7 +34,7 @@ func TestClassifiersAreAskedInOrder(t *testing.T) {
 		{"an unknown kind asks the next", idem.FailureKind(0), idem.KindDomain, context.Canceled, driver.StateCompleted},
 	}
 	for _, row := range rows {
-		op := newOperation(t, idem.AtLeastOnce, idem.WithClassifier(say(row.operation)))
+		op := lenientOperation(t, idem.AtLeastOnce, idem.WithClassifier(say(row.operation)))
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return row.err },
 			idem.On(op), idem.WithClassifier(say(row.call)))
 		if rec, _, _ := op.Inspect(t.Context(), "pay-42"); rec.State != row.want {
@@ -64,7 +64,7 @@ func TestDefaultClassifierTellsTransientFromPermanentFailures(t *testing.T) {
 	for want, errs := range map[driver.State][]error{driver.StateReleased: transient, driver.StateCompleted: permanent} {
 		for _, err := range errs {
 			for _, wrapped := range []error{err, fmt.Errorf("pay: %w", err), errors.Join(errors.New("other"), err)} {
-				op := newOperation(t, idem.AtLeastOnce)
+				op := lenientOperation(t, idem.AtLeastOnce)
 				_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return wrapped }, idem.On(op))
 				if rec, _, _ := op.Inspect(t.Context(), "pay-42"); rec.State != want {
 					t.Errorf("%T %v: the record is %v, want %v", err, wrapped, rec.State, want)
@@ -142,13 +142,13 @@ func TestErrorsWhoseMethodsPanicAreTreatedAsFailures(t *testing.T) {
 		{crashing{errDeclined}, driver.StateReleased, replayables()},
 		{errDeclined, driver.StateReleased, []idem.OperationOption{idem.WithClassifier(broken)}},
 	} {
-		op := newOperation(t, idem.AtLeastOnce, row.opts...)
+		op := lenientOperation(t, idem.AtLeastOnce, row.opts...)
 		err := idem.Do(t.Context(), "pay-42", func(context.Context) error { return row.err }, idem.On(op))
 		if rec, _, _ := op.Inspect(t.Context(), "pay-42"); rec.State != row.want || err != row.err { //nolint:errorlint // unchanged
 			t.Errorf("%T: the record is %v, want %v", row.err, rec.State, row.want)
 		}
 	}
-	transfers := newOperation(t, idem.AtMostOnce, replayables()...)
+	transfers := lenientOperation(t, idem.AtMostOnce, replayables()...)
 	_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return context.Canceled }, idem.On(transfers))
 	if err := transfers.Resolve(t.Context(), "pay-42", idem.Failed(crashing{errDeclined})); err != nil {
 		t.Error(err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -20,14 +19,24 @@ import (
 // reporting returns an operation, and the texts of the notices of the given kind that it sends.
 func reporting(t *testing.T, kind idem.NoticeKind, opts ...idem.OperationOption) (*idem.Operation, *[]string) {
 	t.Helper()
+	observer, texts := collectingTexts(kind)
+	return newOperation(t, idem.AtLeastOnce, append(opts, observer)...), texts
+}
+
+// lenientReporting is like reporting, for the notices that only [idem.NewOperation] needs.
+func lenientReporting(t *testing.T, kind idem.NoticeKind, opts ...idem.OperationOption) (*idem.Operation, *[]string) {
+	t.Helper()
+	observer, texts := collectingTexts(kind)
+	return lenientOperation(t, idem.AtLeastOnce, append(opts, observer)...), texts
+}
+
+func collectingTexts(kind idem.NoticeKind) (idem.OperationOption, *[]string) {
 	texts := new([]string)
-	observer := idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+	return idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 		if n.Kind == kind {
 			*texts = append(*texts, n.Err.Error())
 		}
-	}}
-	opts = append(opts, idem.WithObserver(observer), idem.WithLogger(slog.New(slog.DiscardHandler)))
-	return stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, opts...), texts
+	}}), texts
 }
 
 type invalidFieldsError []string
@@ -54,7 +63,7 @@ func TestInterruptedFunctionHasNoOutcome(t *testing.T) {
 		"function not cancelled": {errDeclined, errDeclined, idem.WithoutCancel(), true},
 	} {
 		for g, want := range map[idem.Guarantee]driver.State{idem.AtLeastOnce: driver.StateReleased, idem.AtMostOnce: driver.StateUncertain} {
-			op := stores.Operation(t, "payments", stores.Memory(t), g, test.option)
+			op := stores.LenientOperation(t, "payments", stores.Memory(t), g, test.option)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			_ = idem.Do(ctx, "k", func(context.Context) error {
 				cancel(test.cause)
@@ -79,7 +88,7 @@ func TestInterruptedReconciliationHasNoOutcome(t *testing.T) {
 	_ = idem.Do(t.Context(), "k", timesOut, idem.On(op))
 
 	ctx, cancel := context.WithCancelCause(t.Context())
-	_ = idem.Do(ctx, "k", timesOut, idem.On(op), idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+	_ = idem.Do(ctx, "k", timesOut, idem.On(op), reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 		cancel(errDeclined)
 		return idem.Failed(context.Cause(ctx)), nil
 	}))
@@ -114,7 +123,7 @@ func TestFunctionCanStateTheKindOfItsError(t *testing.T) {
 
 func TestUnknownErrorIsReportedOnceForEachType(t *testing.T) {
 	t.Parallel()
-	op, reports := reporting(t, idem.NoticeUnclassified)
+	op, reports := lenientReporting(t, idem.NoticeUnclassified)
 	fail := func(key string, err error, opts ...idem.ExecuteOption) {
 		_ = idem.Do(t.Context(), key, func(context.Context) error { return err }, append(opts, idem.On(op))...)
 	}
@@ -140,7 +149,7 @@ func TestFailureThatIsNotStoredDoesNotUseUpTheWarning(t *testing.T) {
 	t.Parallel()
 	var reported []string
 	var key string
-	op := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce,
+	op := stores.LenientOperation(t, "payments", stores.Memory(t), idem.AtLeastOnce,
 		idem.WithObserver(idem.Observer{Notice: func(context.Context, idem.Notice) { reported = append(reported, key) }}))
 
 	for _, key = range []string{"no effect", "not recorded", "stored"} {

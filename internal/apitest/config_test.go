@@ -54,10 +54,10 @@ type holder struct {
 
 func TestDriversThatCannotBeComparedAreRefused(t *testing.T) {
 	t.Parallel()
-	if _, err := idem.NewOperation("payments", wrapper{stores.Memory(t)}, idem.AtLeastOnce); err != nil {
+	if _, err := idem.New("payments", wrapper{stores.Memory(t)}, idem.AtLeastOnce); err != nil {
 		t.Error(err)
 	}
-	_, err := idem.NewOperation("payments", holder{stores.Memory(t), []int{}}, idem.AtLeastOnce)
+	_, err := idem.New("payments", holder{stores.Memory(t), []int{}}, idem.AtLeastOnce)
 	wantError(t, err, idem.ErrConfig)
 }
 
@@ -126,7 +126,7 @@ func TestErrorsOfNewOperationSayWhatToChange(t *testing.T) {
 		} else if row.says == "" {
 			opts, row.says = append(opts, nil), "an option must not be nil"
 		}
-		_, err := idem.NewOperation(row.alias, row.d, row.g, opts...)
+		_, err := idem.New(row.alias, row.d, row.g, opts...)
 		wantError(t, err, idem.ErrConfig)
 		if !strings.Contains(err.Error(), row.says) {
 			t.Errorf("%v\n\tdoes not say %q", err, row.says)
@@ -272,12 +272,12 @@ func TestEqualKeysInDifferentScopesAreDifferentKeys(t *testing.T) {
 func TestReconcileIsRefusedIfItCannotWork(t *testing.T) {
 	t.Parallel()
 	opt := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
-	_, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, opt)
+	_, err := idem.New("p", newLedger(t), idem.ExactlyOnce, opt, reconcileAtOnce)
 	wantError(t, err, idem.ErrConfig)
-	_, err = idem.NewOperation("p", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(nil))
+	_, err = idem.New("p", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(nil), reconcileAtOnce)
 	wantError(t, err, idem.ErrConfig)
 	caps := stores.Memory(t).Capabilities()
 	caps.Features = 0
-	_, err = idem.NewOperation("p", &declares{caps: caps}, idem.AtMostOnce, opt)
+	_, err = idem.New("p", &declares{caps: caps}, idem.AtMostOnce, opt, reconcileAtOnce)
 	wantError(t, err, idem.ErrConfig)
 }

@@ -66,7 +66,7 @@ func (classifyingDriver) Classify(driver.ClassifyParams) driver.ClassifyResult {
 
 func TestDriverMayClassifyTheErrorsOfItsClient(t *testing.T) {
 	t.Parallel()
-	op := stores.Operation(t, "mails", classifyingDriver{stores.Memory(t)}, idem.AtLeastOnce)
+	op := stores.LenientOperation(t, "mails", classifyingDriver{stores.Memory(t)}, idem.AtLeastOnce)
 	if got := op.Classify(errors.New("no quorum")); got != idem.KindInfrastructure {
 		t.Errorf("got %v, want KindInfrastructure", got)
 	}

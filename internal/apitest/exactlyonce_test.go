@@ -236,7 +236,7 @@ func TestCallThatWouldWaitForItsOwnTransactionIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLedger(t)
 	payments := operationOn(t, l, idem.ExactlyOnce)
-	mails, err := idem.NewOperation("mails", l, idem.AtLeastOnce)
+	mails, err := idem.New("mails", l, idem.AtLeastOnce)
 	testenv.Must(t, err)
 	err = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 		return idem.Do(ctx, "mail-42", func(context.Context) error { return nil }, idem.On(mails))

@@ -37,9 +37,10 @@ func TestDuplicateGetsTheStoredResult(t *testing.T) {
 
 func TestDuplicateGetsTheStoredFailure(t *testing.T) {
 	t.Parallel()
-	op, pay := newOperation(t, idem.AtLeastOnce), &charge{err: errDeclined}
+	declined := idem.Permanent(errDeclined)
+	op, pay := newOperation(t, idem.AtLeastOnce), &charge{err: declined}
 	got, err := idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))
-	if err != errDeclined || got.Amount != 1 { //nolint:errorlint // unchanged
+	if err != declined || got.Amount != 1 { //nolint:errorlint // unchanged
 		t.Fatalf("first call: %v, %v; want the function's own value and error", got, err)
 	}
 	_, err = idem.Execute(t.Context(), "pay-42", pay.run, idem.On(op))

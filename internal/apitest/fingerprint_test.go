@@ -41,7 +41,7 @@ func TestRecordWithAFormerFingerprintMatches(t *testing.T) {
 			"released":  {idem.AtLeastOnce, idem.WithWait(0), context.DeadlineExceeded, 1},
 			"unknown":   {idem.AtMostOnce, notRun, context.DeadlineExceeded, 1},
 		} {
-			on := idem.On(stores.Operation(t, "payments", store, test.guarantee, test.option))
+			on := idem.On(stores.Operation(t, "payments", store, test.guarantee, test.option, reconcileAtOnce))
 			first, retry := charge{err: test.first}, charge{}
 			_, _ = idem.Execute(t.Context(), key, first.run, on, idem.WithFingerprint("old"))
 

@@ -47,7 +47,7 @@ func TestFrozenRunOfLaterLeavesNothingAboutACallThatHasEnded(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					store, wake := spy.New(t), make(chan struct{})
 					later := func(fn func(context.Context, string) error) (*idem.Operation, func(context.Context, string) error) {
-						op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithDeadLetterInput())
+						op := stores.Operation(t, "events", store, idem.AtLeastOnce)
 						mail, err := idem.Later(op, "mail", func(string) (string, error) { return "k", nil }, fn)
 						testenv.Must(t, err)
 						return op, mail

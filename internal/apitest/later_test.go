@@ -230,7 +230,7 @@ func TestLaterRefusesWhatItCannotStore(t *testing.T) {
 	wantError(t, o.publish(t.Context(), " "), idem.ErrInvalidKey)
 	wantError(t, o.publish(t.Context(), strings.Repeat("x", idem.MaxResumableInput)), idem.ErrConfig)
 
-	_, err := idem.Later(newOperation(t, idem.AtMostOnce, neverRan), "publish", cartID, func(context.Context, cart) error { return nil })
+	_, err := idem.Later(newOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), "publish", cartID, func(context.Context, cart) error { return nil })
 	wantError(t, err, idem.ErrConfig)
 }
 

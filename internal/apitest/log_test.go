@@ -72,7 +72,7 @@ func TestUnknownOutcomeIsLoggedWithItsCause(t *testing.T) {
 		"<nil>":    func(context.Context) error { return (*fs.PathError)(nil) }, // its method Error panics
 	} {
 		var log testenv.Log
-		op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), idem.Strict())
+		op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()))
 		func() {
 			defer func() { _ = recover() }()
 			_ = idem.Do(t.Context(), "order-7", fn, idem.On(op))
@@ -100,7 +100,7 @@ func TestUnknownOutcomeWithAReconcilerIsLoggedOnceAndSendsNoNotice(t *testing.T)
 	var log testenv.Log
 	var notices []idem.Notice
 	op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices),
-		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, spy.ErrCut }))
+		reconcileAtOnce, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, spy.ErrCut }))
 	for range 2 { // the second call asks the reconciler in vain
 		_, _ = idem.Execute(t.Context(), "order-7", timesOut, idem.On(op))
 	}

@@ -42,7 +42,7 @@ func TestClassifierOfWithIsAskedFirst(t *testing.T) {
 	kinds := func(known map[string]idem.FailureKind) idem.Option {
 		return idem.WithClassifier(func(err error) idem.FailureKind { return known[err.Error()] })
 	}
-	op, err := newOperation(t, idem.AtLeastOnce, kinds(map[string]idem.FailureKind{"a": idem.KindBug, "b": idem.KindBug})).
+	op, err := lenientOperation(t, idem.AtLeastOnce, kinds(map[string]idem.FailureKind{"a": idem.KindBug, "b": idem.KindBug})).
 		With(kinds(map[string]idem.FailureKind{"a": idem.KindInfrastructure}))
 	testenv.Must(t, err)
 	for text, want := range map[string]idem.FailureKind{"a": idem.KindInfrastructure, "b": idem.KindBug, "c": idem.KindDomain} {

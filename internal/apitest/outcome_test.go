@@ -179,7 +179,7 @@ func TestRetainOverridesWithRetention(t *testing.T) {
 				runs++
 				a, _ := idem.FromContext(ctx)
 				wantError(t, a.Retain(30), idem.ErrConfig)
-				return errors.Join(errDeclined, a.Retain(time.Second))
+				return errors.Join(idem.Permanent(errDeclined), a.Retain(time.Second))
 			}, idem.On(op))
 		}
 		call()
@@ -310,7 +310,7 @@ func TestNilPointerErrorIsAFailure(t *testing.T) {
 	t.Parallel()
 	for _, opts := range [][]idem.OperationOption{nil, {idem.Replayable[*pointerError]("pointer")}} {
 		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-			op := newOperation(t, g, opts...)
+			op := lenientOperation(t, g, opts...)
 			var none *pointerError
 			fail := func(context.Context) error { return none }
 			if err := idem.Do(t.Context(), "pay-42", fail, idem.On(op)); err != error(none) { //nolint:errorlint // unchanged

@@ -41,7 +41,7 @@ func TestReconcilerDeclaresNothingAboutTheKey(t *testing.T) {
 			"a success": {found: idem.Succeeded(nil), want: driver.StateCompleted},
 			"not run":   {found: idem.NotRun(), want: driver.StateCompleted},
 		} {
-			op := newOperation(t, idem.AtMostOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+			op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 				run, _ := idem.FromContext(ctx)
 				testenv.Must(t, declare(run))
 				return row.found, row.err
@@ -59,7 +59,7 @@ func TestReconcilerDeclaresNothingAboutTheKey(t *testing.T) {
 func TestReconcilerSetsTheRetention(t *testing.T) {
 	t.Parallel()
 	for _, found := range []idem.Outcome{idem.Succeeded(nil), idem.NotRun()} {
-		op := newOperation(t, idem.AtMostOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+		op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 			run, _ := idem.FromContext(ctx)
 			return found, run.Retain(time.Hour)
 		}))
@@ -124,7 +124,7 @@ func TestLaterRunStoresOnlyADeclaredFailure(t *testing.T) {
 		"inner expired outcome":    {&idem.Error{Reason: idem.ErrKeyExpired}, false, false},
 		"transaction that is over": {sql.ErrTxDone, false, false},
 	} {
-		op := newOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("named", errNamed), idem.WithClassifier(func(err error) idem.FailureKind {
+		op := lenientOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("named", errNamed), idem.WithClassifier(func(err error) idem.FailureKind {
 			if errors.Is(err, errClassified) {
 				return idem.KindDomain
 			}
@@ -147,7 +147,7 @@ func TestLaterRunStoresOnlyADeclaredFailure(t *testing.T) {
 
 func TestFailureInDoubtIsReportedOnce(t *testing.T) {
 	t.Parallel()
-	op, texts := reporting(t, idem.NoticeUnclassified)
+	op, texts := lenientReporting(t, idem.NoticeUnclassified)
 	for _, err := range []error{context.DeadlineExceeded, errDeclined, errDeclined} {
 		_ = idem.Do(t.Context(), "k", failWith(err), idem.On(op))
 	}
@@ -178,7 +178,7 @@ func TestCallWhoseCallerGotAFailureIsListedAndNotResumed(t *testing.T) {
 	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		store := stores.Open(t, name)
-		op := operationOn(t, store, idem.AtLeastOnce)
+		op := lenientOperationOn(t, store, idem.AtLeastOnce)
 		if _, err := failInDoubt(t, op); !errors.Is(err, errDeclined) {
 			t.Fatalf("got %v, want the failure of the function", err)
 		}
@@ -225,7 +225,7 @@ func (cannotPostpone) Postpone(context.Context, driver.PostponeParams) (driver.P
 
 func TestCallerGetsNoFailureWhileResumeMayStillPay(t *testing.T) {
 	t.Parallel()
-	_, err := failInDoubt(t, operationOn(t, cannotPostpone{spy.New(t)}, idem.AtLeastOnce))
+	_, err := failInDoubt(t, lenientOperationOn(t, cannotPostpone{spy.New(t)}, idem.AtLeastOnce))
 	if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Retryable() || errors.Is(err, errDeclined) {
 		t.Errorf("got %v, want a retryable error that is not the failure", err)
 	}

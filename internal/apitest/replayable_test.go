@@ -101,7 +101,7 @@ func TestOtherFailuresAreReplayedAsText(t *testing.T) {
 	first := operationOn(t, store, idem.AtLeastOnce, replayables()...)
 	for key, failure := range map[string]error{
 		"another text":     moodyError{"shown", "hidden"},
-		"not named at all": errors.New("plain"),
+		"not named at all": idem.Permanent(errors.New("plain")),
 	} {
 		_ = idem.Do(t.Context(), key, func(context.Context) error { return failure }, idem.On(first))
 		err := idem.Do(t.Context(), key, func(context.Context) error { return nil }, idem.On(first))
@@ -136,7 +136,7 @@ func TestNamedFailuresAreDomainFailures(t *testing.T) {
 		if row.opt != nil {
 			opts = append(opts, row.opt)
 		}
-		op := newOperation(t, idem.AtLeastOnce, opts...)
+		op := lenientOperation(t, idem.AtLeastOnce, opts...)
 		_ = idem.Do(t.Context(), "pay-42", func(context.Context) error { return row.err }, idem.On(op))
 		if rec, _, _ := op.Inspect(t.Context(), "pay-42"); rec.State != row.want {
 			t.Errorf("%s: the record is %v, want %v", name, rec.State, row.want)
@@ -150,7 +150,7 @@ func TestWithoutErrorTextStoresNoTexts(t *testing.T) {
 	op := operationOn(t, store, idem.AtLeastOnce, append(replayables(), idem.WithoutErrorText())...)
 	secret := fmt.Errorf("card 4111: %w", &declinedError{"limit", 500})
 	_ = idem.Do(t.Context(), "named", func(context.Context) error { return secret }, idem.On(op))
-	_ = idem.Do(t.Context(), "plain", func(context.Context) error { return errors.New("card 4111") }, idem.On(op))
+	_ = idem.Do(t.Context(), "plain", func(context.Context) error { return idem.Permanent(errors.New("card 4111")) }, idem.On(op))
 	for _, key := range []string{"named", "plain"} {
 		res, err := store.Inspect(t.Context(), driver.InspectParams{Key: driver.Key{Scope: "payments", ID: key}})
 		if err != nil || !res.Found || strings.Contains(string(res.Record.Outcome), "4111") {
@@ -170,7 +170,7 @@ func TestInvalidUTF8InAnErrorTextIsReplaced(t *testing.T) {
 	t.Parallel()
 	op := newOperation(t, idem.AtLeastOnce)
 	for range 2 {
-		_ = idem.Do(t.Context(), "k", func(context.Context) error { return errors.New("bad \xff byte") }, idem.On(op))
+		_ = idem.Do(t.Context(), "k", func(context.Context) error { return idem.Permanent(errors.New("bad \xff byte")) }, idem.On(op))
 	}
 	err := idem.Do(t.Context(), "k", func(context.Context) error { return nil }, idem.On(op))
 	if err == nil || err.Error() != "bad \uFFFD byte" {
@@ -183,7 +183,7 @@ func TestWrongReplayablesAreRefused(t *testing.T) {
 	type secretive struct{ error }
 	refused := func(says string, opts ...idem.OperationOption) {
 		t.Helper()
-		_, err := idem.NewOperation("payments", stores.Memory(t), idem.AtLeastOnce, opts...)
+		_, err := idem.New("payments", stores.Memory(t), idem.AtLeastOnce, opts...)
 		if wantError(t, err, idem.ErrConfig); !strings.Contains(err.Error(), says) {
 			t.Errorf("%v\n\tdoes not say %q", err, says)
 		}
@@ -199,7 +199,7 @@ func TestWrongReplayablesAreRefused(t *testing.T) {
 	refused("codec: cannot store", idem.Replayable[secretiveError]("a"))
 	refused("has no exported fields", idem.Replayable[secretive]("a"))
 	refused("pass a package-level error variable", idem.ReplayableSentinel("a", nil))
-	if _, err := idem.NewOperation("p", newLedger(t), idem.ExactlyOnce, replayables()...); err == nil {
+	if _, err := idem.New("p", newLedger(t), idem.ExactlyOnce, replayables()...); err == nil {
 		t.Error("an ExactlyOnce operation accepts replayable errors")
 	}
 }
@@ -233,8 +233,8 @@ func TestRenamedTypeReadsResultsOfItsFormerName(t *testing.T) {
 	wantError(t, err, idem.ErrUnreadable)
 	_, err = call()
 	wantError(t, err, idem.ErrUnreadable)
-	_, err = idem.NewOperation("p", store, idem.AtLeastOnce, idem.WithTypeName[newReceipt](""))
+	_, err = idem.New("p", store, idem.AtLeastOnce, idem.WithTypeName[newReceipt](""))
 	wantError(t, err, idem.ErrConfig)
-	_, err = idem.NewOperation("p", store, idem.AtLeastOnce, idem.WithTypeName[newReceipt]("a"), idem.WithTypeName[*newReceipt]("b"))
+	_, err = idem.New("p", store, idem.AtLeastOnce, idem.WithTypeName[newReceipt]("a"), idem.WithTypeName[*newReceipt]("b"))
 	wantError(t, err, idem.ErrConfig)
 }

@@ -16,10 +16,10 @@ import (
 func reread[New, Old any](t *testing.T, stored Old, before, after []idem.OperationOption) (New, error) {
 	t.Helper()
 	store := stores.Memory(t)
-	_, err := idem.Execute(t.Context(), "k", func(context.Context) (Old, error) { return stored, nil }, idem.On(operationOn(t, store, idem.AtLeastOnce, before...)))
+	_, err := idem.Execute(t.Context(), "k", func(context.Context) (Old, error) { return stored, nil }, idem.On(lenientOperationOn(t, store, idem.AtLeastOnce, before...)))
 	testenv.Must(t, err)
 	return idem.Execute(t.Context(), "k", func(context.Context) (none New, _ error) { return none, errors.New("it ran again") },
-		idem.On(operationOn(t, store, idem.AtLeastOnce, after...)))
+		idem.On(lenientOperationOn(t, store, idem.AtLeastOnce, after...)))
 }
 
 type (

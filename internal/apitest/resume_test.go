@@ -96,7 +96,7 @@ func (salted) Open(dst, data, _ []byte) ([]byte, error) { return append(dst, dat
 func TestUnfinishedCallRefusesAnotherInput(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-		op := newOperation(t, g, neverRan, idem.WithTransforms(salted{new(atomic.Int64)}))
+		op := newOperation(t, g, neverRan, reconcileAtOnce, idem.WithTransforms(salted{new(atomic.Int64)}))
 		pay := new(checkout).halfDone(t, op, idem.Resumable())
 
 		tooLarge := map[string]int{strings.Repeat("x", idem.MaxResumableInput): 1}
@@ -156,7 +156,7 @@ func TestTenDeathsEndResumingUnderEachGuarantee(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := spy.New(t)
 			store.Set(&store.CompleteHook, func(context.Context, func() error) error { return driver.ErrLost })
-			op := operationOn(t, store, g, neverRan, idem.WithLeaseTTL(time.Second))
+			op := operationOn(t, store, g, neverRan, reconcileAtOnce, idem.WithLeaseTTL(time.Second))
 			var runs atomic.Int64
 			pay, err := idem.Wrap(op, "checkout", cartID, func(context.Context, cart) (int64, error) { return runs.Add(1), nil }, idem.Resumable())
 			testenv.Must(t, err)
@@ -174,7 +174,7 @@ func TestAskingInVainIsNoAttemptAndSlowsDown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
-		op := stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
+		op := stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) {
 			asked.Add(1)
 			return idem.Outcome{}, spy.ErrCut
 		}))

@@ -103,8 +103,8 @@ func TestSagaFinishesAfterItsNestedPaymentIsReconciled(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				provider, store := &c.provider, stores.Memory(t)
 				provider.answers = map[string]error{}
-				payouts := stores.Operation(t, "payouts", store, idem.AtLeastOnce, idem.Strict(), namesDeclined)
-				payments := stores.Operation(t, "payments", store, idem.AtMostOnce, idem.Strict(), namesDeclined,
+				payouts := stores.Operation(t, "payouts", store, idem.AtLeastOnce, namesDeclined)
+				payments := stores.Operation(t, "payments", store, idem.AtMostOnce, namesDeclined,
 					idem.WithReconcile(provider.find), idem.WithReconcileAfter(5*time.Minute))
 				payOut, err := idem.Wrap(payouts, "pay out", idem.KeyOf(strings.Clone), payOutThrough(provider, payments), idem.Resumable())
 				testenv.Must(t, err)

@@ -221,8 +221,8 @@ func runSaga(t *testing.T, fn func(context.Context, *saga) error, form returnFor
 	synctest.Test(t, func(t *testing.T) {
 		var log testenv.Log
 		store := stores.Memory(t)
-		op := stores.Operation(t, "payouts", store, idem.AtLeastOnce, idem.Strict(), namesDeclined, idem.WithLogger(log.Logger()))
-		bank := stores.Operation(t, "bank", store, idem.AtLeastOnce, idem.Strict(), namesDeclined, idem.WithLogger(slog.New(slog.DiscardHandler)))
+		op := stores.Operation(t, "payouts", store, idem.AtLeastOnce, namesDeclined, idem.WithLogger(log.Logger()))
+		bank := stores.Operation(t, "bank", store, idem.AtLeastOnce, namesDeclined, idem.WithLogger(slog.New(slog.DiscardHandler)))
 		s := &saga{form: form, bank: bank, tried: map[string]bool{}}
 		payOut, err := idem.WrapResult(op, "pay out", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
 			if err := sagaStep(ctx, "reserve", failsWith(nil)); err != nil {

@@ -13,11 +13,11 @@ import (
 
 func TestAdviceToAddAScopeWarnsThatStoredKeysChange(t *testing.T) {
 	t.Parallel()
-	strict := newOperation(t, idem.AtLeastOnce, idem.Strict())
+	strict := newOperation(t, idem.AtLeastOnce)
 	nothing := func(context.Context) error { return nil }
 
 	var log testenv.Log
-	_, err := idemhttp.New(newOperation(t, idem.AtLeastOnce), idemhttp.WithLogger(log.Logger()))
+	_, err := idemhttp.New(lenientOperation(t, idem.AtLeastOnce), idemhttp.WithLogger(log.Logger()))
 	testenv.Must(t, err)
 	_, noPrincipal := idemhttp.New(strict)
 

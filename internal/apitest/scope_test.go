@@ -62,7 +62,7 @@ func TestNestedKeyThatTenantsShareIsReportedOnce(t *testing.T) {
 		"joined":         {key: func(*idem.Attempt) string { return idem.JoinKey("north", "1001") }},
 		"downstream key": {key: func(run *idem.Attempt) string { return run.StepKey("book") }},
 	} {
-		orders, texts := reporting(t, idem.NoticeHazard)
+		orders, texts := lenientReporting(t, idem.NoticeHazard)
 		for range 2 {
 			inside(t, "north", func(ctx context.Context) error {
 				run, _ := idem.FromContext(ctx)
@@ -89,7 +89,7 @@ func keysOfSellers(ctx context.Context, key func(context.Context, *idem.Attempt)
 func TestStepsHaveTheirOwnKeysWhichAReconcilerCanCompute(t *testing.T) {
 	t.Parallel()
 	var sent, computed [2]string
-	op := newOperation(t, idem.AtMostOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+	op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 		run, _ := idem.FromContext(ctx)
 		computed = [2]string{run.StepKey("charge", "ann"), run.StepKey("charge", "bob")}
 		if run.StepKey("charge") != run.DownstreamKey("charge") {
@@ -123,7 +123,7 @@ func TestKeysThatDoNotInheritAreReportedOnce(t *testing.T) {
 			return key
 		}, 0},
 	} {
-		op, texts := reporting(t, idem.NoticeHazard)
+		op, texts := lenientReporting(t, idem.NoticeHazard)
 		for _, order := range []string{"1", "2"} {
 			testenv.Must(t, idem.Do(t.Context(), order, func(ctx context.Context) error { keysOfSellers(ctx, row.key); return nil }, idem.On(op)))
 		}

@@ -75,7 +75,7 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 	} {
 		for name, c := range combinations {
 			for _, timeout := range []error{context.DeadlineExceeded, wrap(context.DeadlineExceeded), listError{context.DeadlineExceeded}} {
-				got := isAnswer(t, newOperation(t, idem.AtLeastOnce, opts...), func(ctx context.Context) error {
+				got := isAnswer(t, lenientOperation(t, idem.AtLeastOnce, opts...), func(ctx context.Context) error {
 					return c.combine(failedStep(ctx, "book", wrap(errDeclined)), failedStep(ctx, "refund", timeout))
 				})
 				if got != c.isAnswer {
@@ -88,7 +88,7 @@ func TestErrorThatJoinsADeclinedAndAnUnfinishedStepIsTransient(t *testing.T) {
 
 func TestRefundIsRepeatedUntilItSucceedsAndThenTheDeclineIsStored(t *testing.T) {
 	t.Parallel()
-	op, log := newOperation(t, idem.AtLeastOnce, idem.Strict(), namesDeclined), new(stepLog)
+	op, log := newOperation(t, idem.AtLeastOnce, namesDeclined), new(stepLog)
 	for _, refundErr := range []error{context.DeadlineExceeded, io.ErrUnexpectedEOF, nil, nil} {
 		err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 			return errors.Join(log.step(ctx, "book", errDeclined), log.step(ctx, "refund", refundErr))
@@ -110,7 +110,7 @@ func TestUnfinishedStepCountsWhereverItsErrorIsJoined(t *testing.T) {
 		_, err := idem.Step(ctx, "outer", func(ctx context.Context) (int, error) { return 0, fn(ctx) })
 		return err
 	}
-	inner := stores.Operation(t, "inner", stores.Memory(t), idem.AtLeastOnce, idem.Strict(), namesDeclined)
+	inner := stores.Operation(t, "inner", stores.Memory(t), idem.AtLeastOnce, namesDeclined)
 
 	for name, c := range map[string]struct {
 		fn       func(context.Context) error
@@ -156,7 +156,7 @@ func TestUnfinishedStepCountsWhereverItsErrorIsJoined(t *testing.T) {
 		}, true},
 		"no steps": {func(context.Context) error { return errors.Join(errDeclined, context.DeadlineExceeded) }, true},
 	} {
-		if got := isAnswer(t, newOperation(t, idem.AtLeastOnce, idem.Strict(), namesDeclined), c.fn); got != c.isAnswer {
+		if got := isAnswer(t, newOperation(t, idem.AtLeastOnce, namesDeclined), c.fn); got != c.isAnswer {
 			t.Errorf("%s: the error is stored: %v, want %v", name, got, c.isAnswer)
 		}
 	}

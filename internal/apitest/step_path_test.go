@@ -52,8 +52,8 @@ func TestStoredFailureLastsForTheRetentionOnlyIfItsFallbackMayHavePaid(t *testin
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				store := stores.Memory(t)
-				op := stores.Operation(t, "orders", store, idem.AtLeastOnce, idem.Strict(), namesDeclined, idem.WithRetention(2*week))
-				cards := stores.Operation(t, "cards", store, idem.AtLeastOnce, idem.Strict(), namesDeclined)
+				op := stores.Operation(t, "orders", store, idem.AtLeastOnce, namesDeclined, idem.WithRetention(2*week))
+				cards := stores.Operation(t, "cards", store, idem.AtLeastOnce, namesDeclined)
 
 				runs, walletRequests := 0, 0
 				order, err := idem.Wrap(op, "order", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
@@ -92,7 +92,7 @@ func TestStepCanceledWithAnotherStepsDeclineIsAHazard(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log testenv.Log
-			op := newOperation(t, idem.AtLeastOnce, idem.Strict(), namesDeclined, idem.WithLogger(log.Logger()))
+			op := newOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithLogger(log.Logger()))
 			err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 				ctx, cancel := context.WithCancelCause(ctx) // like errgroup.WithContext
 				defer cancel(nil)
@@ -123,7 +123,7 @@ func TestStepCanceledWithAnotherStepsDeclineIsAHazard(t *testing.T) {
 
 func TestSecondAttemptWithItsOwnNameRunsInALaterRun(t *testing.T) {
 	t.Parallel()
-	op, log := newOperation(t, idem.AtLeastOnce, idem.Strict(), namesDeclined), new(stepLog)
+	op, log := newOperation(t, idem.AtLeastOnce, namesDeclined), new(stepLog)
 	err := twice(t, op, func(ctx context.Context, first bool) error {
 		if err := log.step(ctx, "charge", errDeclined); !errors.Is(err, errDeclined) {
 			return err

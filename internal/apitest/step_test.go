@@ -475,7 +475,7 @@ func TestDownstreamKeyIsTheSameForEachRunAndDifferentForEachRequest(t *testing.T
 func TestReconcileFunctionKnowsTheKeyThatTheProviderGot(t *testing.T) {
 	t.Parallel()
 	charged := ""
-	op := newOperation(t, idem.AtMostOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+	op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 		run, _ := idem.FromContext(ctx)
 		if key := run.DownstreamKey("charge"); key != charged {
 			t.Errorf("the provider is asked about %q, want %q", key, charged)

@@ -31,7 +31,7 @@ func strictOperation(t *testing.T, alias idem.Alias, store driver.Driver, g idem
 			hazards.Add(1)
 		}
 	}})
-	return stores.Operation(t, alias, store, g, append(opts, idem.Strict(), count, idem.WithLogger(slog.New(slog.DiscardHandler)))...), hazards
+	return stores.LenientOperation(t, alias, store, g, append(opts, idem.Strict(), count, idem.WithLogger(slog.New(slog.DiscardHandler)))...), hazards
 }
 
 func wantRefusal(t *testing.T, err error, remedies ...string) {
@@ -72,7 +72,7 @@ func TestStrictStoresOnlyDeclaredFailuresInAnyOrderOfOptions(t *testing.T) {
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		for place := range 3 {
 			opts := []idem.OperationOption{permanent(errClassified), idem.ReplayableSentinel("declined", errDeclined)}
-			op, err := newOperation(t, g, slices.Insert(opts, place, idem.Strict())...).With(permanent(errOfCopy))
+			op, err := lenientOperation(t, g, slices.Insert(opts, place, idem.Strict())...).With(permanent(errOfCopy))
 			testenv.Must(t, err)
 
 			for failure, want := range map[error]bool{
@@ -97,7 +97,7 @@ func TestStrictRefusesAResultWithARenamedField(t *testing.T) {
 	type after struct{ Amount int }
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		op := operationOn(t, store, g, idem.Strict(), idem.WithTypeName[before]("receipt"), idem.WithTypeName[after]("receipt"))
+		op := lenientOperationOn(t, store, g, idem.Strict(), idem.WithTypeName[before]("receipt"), idem.WithTypeName[after]("receipt"))
 		_, err := idem.Execute(t.Context(), "k", func(context.Context) (before, error) { return before{500}, nil }, idem.On(op))
 		testenv.Must(t, err)
 		if got, err := idem.Execute(t.Context(), "k", func(context.Context) (after, error) { return after{}, nil }, idem.On(op)); !errors.Is(err, idem.ErrUnreadable) {
@@ -114,7 +114,7 @@ func TestStrictKeepsTheInputOfADeadLetter(t *testing.T) {
 		if strict {
 			opts = append(opts, idem.Strict())
 		}
-		events := operationOn(t, place.Open(t).Driver, idem.AtLeastOnce, opts...)
+		events := lenientOperationOn(t, place.Open(t).Driver, idem.AtLeastOnce, opts...)
 		announce, err := idem.Later(events, "announce", idem.KeyOf(func(string) string { return "k" }), func(context.Context, string) error {
 			return idem.Permanent(errDeclined)
 		})
@@ -131,7 +131,7 @@ func TestAddingOrRemovingStrictKeepsAllRecords(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		plain, strict := operationOn(t, store, g), operationOn(t, store, g, idem.Strict(), idem.WithUniqueKeys())
+		plain, strict := lenientOperationOn(t, store, g), lenientOperationOn(t, store, g, idem.Strict(), idem.WithUniqueKeys())
 		for key, ops := range map[string][]*idem.Operation{"added": {plain, strict}, "removed": {strict, plain}} {
 			runs := 0
 			for _, op := range ops {
@@ -148,7 +148,7 @@ func TestAddingOrRemovingStrictKeepsAllRecords(t *testing.T) {
 func TestAddingStrictKeepsAStoredFailureAndTheStepsOfARun(t *testing.T) {
 	t.Parallel()
 	store := stores.Memory(t)
-	plain, strict := operationOn(t, store, idem.AtLeastOnce), operationOn(t, store, idem.AtLeastOnce, idem.Strict())
+	plain, strict := lenientOperationOn(t, store, idem.AtLeastOnce), lenientOperationOn(t, store, idem.AtLeastOnce, idem.Strict())
 	_ = idem.Do(t.Context(), "failed", func(context.Context) error { return errDeclined }, idem.On(plain))
 	if err := idem.Do(t.Context(), "failed", func(context.Context) error { return nil }, idem.On(strict)); !errors.As(err, new(*idem.ReplayedError)) {
 		t.Errorf("got %v, want the stored failure", err)
@@ -185,7 +185,7 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 			t.Parallel()
 			underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 				t.Helper()
-				requests := newOperation(t, idem.AtLeastOnce)
+				requests := lenientOperation(t, idem.AtLeastOnce)
 				orders, hazards := strictOperation(t, "orders", store, g)
 				effects := 0
 				for _, tenant := range []string{"ann", "bob", "ann"} {
@@ -262,7 +262,7 @@ func TestStrictRefusesAReconcilerWithoutADelay(t *testing.T) {
 	reconcile := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
 	effects := 0
 	charge := func(context.Context, string) (int, error) { effects++; return effects, nil }
-	strict := newOperation(t, idem.AtMostOnce, idem.Strict())
+	strict := lenientOperation(t, idem.AtMostOnce, idem.Strict())
 
 	for name, program := range map[string]func(a, b idem.Option) error{
 		"NewOperation": func(a, b idem.Option) error {
@@ -298,7 +298,7 @@ func TestStrictRefusesAMiddlewareThatHasNotDecidedAboutItsPrincipal(t *testing.T
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		op, err := operationOn(t, store, g, idem.Strict()).With(idem.WithRetention(time.Hour))
+		op, err := lenientOperationOn(t, store, g, idem.Strict()).With(idem.WithRetention(time.Hour))
 		testenv.Must(t, err)
 		_, err = idemhttp.New(op)
 		wantRefusal(t, err, "idemhttp.WithPrincipal", "idemhttp.WithoutPrincipal")
@@ -373,7 +373,7 @@ func TestStrictStoresTheReplayedFailureOfANestedCallOnlyIfItIsNamed(t *testing.T
 	t.Parallel()
 	named := idem.ReplayableSentinel("declined", errDeclined)
 	for failure, want := range map[error]bool{errDeclined: true, idem.Permanent(io.EOF): false} {
-		orders, requests := newOperation(t, idem.AtLeastOnce, idem.Strict(), named), newOperation(t, idem.AtLeastOnce, idem.Strict(), named)
+		orders, requests := lenientOperation(t, idem.AtLeastOnce, idem.Strict(), named), lenientOperation(t, idem.AtLeastOnce, idem.Strict(), named)
 		order := func(ctx context.Context) (int, error) {
 			return idem.Execute(ctx, "1001", func(context.Context) (int, error) { return 0, failure }, idem.On(orders))
 		}
@@ -461,7 +461,7 @@ func TestViolatedDeferredConstraintIsNoFailureOfTheStore(t *testing.T) {
 		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 			tx, _ := idemsql.Tx(ctx)
 			return testenv.ErrorOf(tx.ExecContext(ctx, "INSERT INTO "+seats+" VALUES (7), (7)"))
-		}, idem.On(stores.Operation(t, name, store, idem.ExactlyOnce, opts...)))
+		}, idem.On(stores.LenientOperation(t, name, store, idem.ExactlyOnce, opts...)))
 		if err == nil || errors.Is(err, idem.ErrStore) {
 			t.Errorf("%s: got %v, want the error of the database", name, err)
 		}

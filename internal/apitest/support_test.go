@@ -29,6 +29,20 @@ func operationOn(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.
 	return stores.Operation(tb, "payments", d, g, opts...)
 }
 
+// lenientOperation is like newOperation, for tests of the defaults of [idem.NewOperation].
+func lenientOperation(tb testing.TB, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	tb.Helper()
+	return lenientOperationOn(tb, stores.Memory(tb), g, opts...)
+}
+
+func lenientOperationOn(tb testing.TB, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	tb.Helper()
+	return stores.LenientOperation(tb, "payments", d, g, opts...)
+}
+
+// reconcileAtOnce lets a reconciler run without a delay, which [idem.New] requires to be a decision.
+var reconcileAtOnce = idem.WithReconcileAfter(0)
+
 type receipt struct {
 	Amount int
 	ID     string

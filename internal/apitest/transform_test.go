@@ -162,7 +162,7 @@ func TestOutcomeThatCannotBeEncryptedIsNotStored(t *testing.T) {
 	wantError(t, err, idem.ErrResultOmitted)
 	runs := 0
 	for range 2 {
-		_ = idem.Do(t.Context(), "failure", func(context.Context) error { runs++; return errors.New("card 4111") }, idem.On(op))
+		_ = idem.Do(t.Context(), "failure", func(context.Context) error { runs++; return idem.Permanent(errors.New("card 4111")) }, idem.On(op))
 	}
 	if all := dump(t, store); strings.Contains(all, "4111") || runs != 1 {
 		t.Fatalf("%q, %d runs", all, runs)
@@ -178,7 +178,7 @@ func TestWrongTransformsAreRefused(t *testing.T) {
 		"too many":  idem.WithTransforms(make([]codec.Transform, 9)...),
 		"short key": idem.WithFingerprintKey([]byte("short")),
 	} {
-		if _, err := idem.NewOperation("p", stores.Memory(t), idem.AtLeastOnce, opt); !errors.Is(err, idem.ErrConfig) {
+		if _, err := idem.New("p", stores.Memory(t), idem.AtLeastOnce, opt); !errors.Is(err, idem.ErrConfig) {
 			t.Error(name, err)
 		}
 	}

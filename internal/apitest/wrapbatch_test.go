@@ -100,7 +100,7 @@ func TestEachInputOfABatchHasItsOwnOutcome(t *testing.T) {
 	run, err := idem.WrapBatch(op, "charge", key, func(_ context.Context, o order) (int, error) {
 		runs.Add(1)
 		if o.Cents == 13 {
-			return 0, errTest
+			return 0, idem.Permanent(errTest)
 		}
 		return o.Cents, nil
 	}, idem.WithInputFingerprint("Cents"), idem.WithFailurePolicy(idem.PolicyRelease))

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 
 	"connectrpc.com/connect"
-	pb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
@@ -16,7 +16,7 @@ import (
 
 // A client calls a procedure twice with the same key.
 func ExampleInterceptor() {
-	const procedure = pb.TestService_UnaryCall_FullMethodName
+	const procedure = paymentsChargeProcedure // from your generated code
 	store, _ := idemmemory.New()
 	payments, _ := idem.New("payments", store, idem.AtLeastOnce)
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{procedure: payments}, idemconnect.WithoutPrincipal())
@@ -25,23 +25,23 @@ func ExampleInterceptor() {
 		return
 	}
 	mux := http.NewServeMux()
-	mux.Handle(procedure, connect.NewUnaryHandlerSimple(procedure, func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+	mux.Handle(procedure, connect.NewUnaryHandlerSimple(procedure, func(context.Context, *wrapperspb.Int64Value) (*wrapperspb.StringValue, error) {
 		fmt.Println("charging the card")
-		return &pb.SimpleResponse{Username: "receipt 1"}, nil
+		return wrapperspb.String("receipt 1"), nil
 	}, connect.WithInterceptors(protect)))
 	server := httptest.NewServer(mux)
 	defer server.Close()
 
-	client := connect.NewClient[pb.SimpleRequest, pb.SimpleResponse](server.Client(), server.URL+procedure)
+	client := connect.NewClient[wrapperspb.Int64Value, wrapperspb.StringValue](server.Client(), server.URL+procedure)
 	for range 2 {
-		req := connect.NewRequest(&pb.SimpleRequest{})
+		req := connect.NewRequest(wrapperspb.Int64(500))
 		req.Header().Set(idemconnect.KeyHeader, "pay-42")
 		res, err := client.CallUnary(context.Background(), req)
 		if err != nil {
 			fmt.Println(err)
 			return
 		}
-		fmt.Printf("%s %q\n", res.Msg.GetUsername(), res.Header().Get(idemconnect.ReplayedHeader))
+		fmt.Printf("%s %q\n", res.Msg.GetValue(), res.Header().Get(idemconnect.ReplayedHeader))
 	}
 	// Output:
 	// charging the card

@@ -22,7 +22,7 @@ import (
 func TestFiberComparesUploadsByTheirParts(t *testing.T) {
 	t.Parallel()
 	for _, stream := range []bool{false, true} {
-		protect, err := idemhttp.New(must(idem.NewOperation("uploads", must(idemmemory.New()), idem.AtLeastOnce)), idemhttp.WithoutPrincipal())
+		protect, err := idemhttp.New(must(idem.New("uploads", must(idemmemory.New()), idem.AtLeastOnce)), idemhttp.WithoutPrincipal())
 		testenv.Must(t, err)
 		app := fiber.New(fiber.Config{StreamRequestBody: stream})
 		app.Post("/", idemfiber3.Middleware(protect), func(c fiber.Ctx) error { return c.Redirect().To("/" + c.FormValue("a")) })

@@ -47,7 +47,7 @@ func TestTenantsOfAHookShareNeitherPipelinesNorAnswers(t *testing.T) {
 	const tenants = 200
 	client := dial(t, standalone(t))
 	client.AddHook(byTenant{})
-	op, err := idem.NewOperation("payments", open(t, client), idem.AtLeastOnce)
+	op, err := idem.New("payments", open(t, client), idem.AtLeastOnce)
 	testenv.Must(t, err)
 
 	var runs atomic.Int64

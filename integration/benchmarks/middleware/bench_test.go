@@ -64,7 +64,7 @@ func handler(b *testing.B, protect bool) http.Handler {
 	if protect {
 		store, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
 		testenv.Must(b, err)
-		op, err := idem.NewOperation("payments", store, idem.AtLeastOnce)
+		op, err := idem.New("payments", store, idem.AtLeastOnce)
 		testenv.Must(b, err)
 		middleware, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
 		testenv.Must(b, err)

@@ -120,7 +120,7 @@ func Example() {
 	}
 	defer shut()
 	store, _ := idemmemory.New()
-	orders, _ := idem.NewOperation("orders", store, idem.AtLeastOnce)
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 	handle, err := idemqueue.Handler(orders, "charge", idemkafka.Header("key"), func(_ context.Context, r *kgo.Record) error {
 		key, _ := idemkafka.Header("key")(r)
 		fmt.Println("charging", key)

@@ -48,7 +48,7 @@ func readsPerCall(t *testing.T, s Store, calls, copies int) float64 {
 	store := &firstPages{Driver: s.Driver}
 	store.Resumer, _ = driver.As[driver.Resumer](s.Driver)
 	store.left.Store(int64(calls))
-	op, err := idem.NewOperation("events", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	op, err := idem.New("events", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 	for f := range Functions {
 		publish, err := idem.Later(op, fmt.Sprint("publish ", f), idem.KeyOf(strings.Clone), func(context.Context, string) error {

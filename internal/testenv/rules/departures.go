@@ -88,7 +88,7 @@ var departures = map[string]func(t *testing.T, s Setup){
 		t.Helper()
 		failures := []error{io.ErrUnexpectedEOF}
 		if !s.Buffered { // otherwise nothing has been sent, and a permanent failure is an ordinary outcome
-			failures = append(failures, errors.New("declined"))
+			failures = append(failures, idem.Permanent(errors.New("declined")))
 		}
 		for _, failure := range failures {
 			s.wantSecondRun(t, s.Serve(t), failure.Error(), idemhttp.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) error {

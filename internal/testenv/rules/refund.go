@@ -20,7 +20,7 @@ type RefundSaga struct {
 // NewRefundSaga returns a saga whose booking fails with the given error.
 func NewRefundSaga(t *testing.T, decline error) *RefundSaga {
 	t.Helper()
-	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.Strict(), idem.ReplayableSentinel("declined", decline))
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.ReplayableSentinel("declined", decline))
 	return &RefundSaga{Operation: op, decline: decline}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -36,6 +37,9 @@ type Setup struct {
 
 	// Buffered says that the router sends a response only when it is complete, and sets its length itself.
 	Buffered bool
+
+	// Lenient gives the operation the defaults of [idem.NewOperation].
+	Lenient bool
 
 	// Options are additional options of the operation.
 	Options []idem.OperationOption
@@ -75,8 +79,11 @@ func (s Setup) Serve(t *testing.T, opts ...idemhttp.Option) *Service {
 	t.Helper()
 	opts = append([]idemhttp.Option{idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet)}, opts...)
 	ofOp := append([]idem.OperationOption{idem.WithLogger(quiet), idem.WithKeySpace(t.Name())}, s.Options...)
-	op, err := idem.NewOperation("payments", s.Open(t), s.Guarantee, ofOp...)
-	testenv.Must(t, err)
+	newOperation := stores.Operation
+	if s.Lenient {
+		newOperation = stores.LenientOperation
+	}
+	op := newOperation(t, "payments", s.Open(t), s.Guarantee, ofOp...)
 	t.Cleanup(func() { // before the store is closed
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()

@@ -80,15 +80,29 @@ func SQL(tb testing.TB, name testenv.Name, opts ...idemsql.Option) (driver.Drive
 	return store.Driver, store.DB
 }
 
-// Operation returns an operation that logs nothing, unless an option gives it a logger.
+// Operation returns an operation from [idem.New] that logs nothing, unless an option gives it a logger.
 func Operation(tb testing.TB, alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	tb.Helper()
 
-	quiet := []idem.OperationOption{idem.WithLogger(slog.New(slog.DiscardHandler))}
-	op, err := idem.NewOperation(alias, store, g, append(quiet, opts...)...)
+	op, err := idem.New(alias, store, g, quietByDefault(opts)...)
 	testenv.Must(tb, err)
 
 	return op
+}
+
+// LenientOperation is like [Operation], but calls the deprecated [idem.NewOperation]. Use it only to test that
+// constructor's defaults, or an option that idem.New always turns on.
+func LenientOperation(tb testing.TB, alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	tb.Helper()
+
+	op, err := idem.NewOperation(alias, store, g, quietByDefault(opts)...)
+	testenv.Must(tb, err)
+
+	return op
+}
+
+func quietByDefault(opts []idem.OperationOption) []idem.OperationOption {
+	return append([]idem.OperationOption{idem.WithLogger(slog.New(slog.DiscardHandler))}, opts...)
 }
 
 // WantRows returns an error unless the table has one of the given numbers of rows.

@@ -120,7 +120,7 @@ func batchProcess(k killSpec) error {
 	failures := make([]error, batch.Size)
 	var all sync.WaitGroup
 	for i := range batch.Size {
-		op, err := idem.NewOperation("kills", faults.WithLapsedLeases(store), leased[i%2])
+		op, err := idem.New("kills", faults.WithLapsedLeases(store), leased[i%2])
 		if err != nil {
 			return err
 		}

@@ -46,7 +46,7 @@ func TestEveryNodeOfAClusterSeesClaimsAndOutcomes(t *testing.T) {
 	testenv.Must(t, err)
 
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-		op, err := idem.NewOperation("payments", store, g)
+		op, err := idem.New("payments", store, g)
 		testenv.Must(t, err)
 		var runs, failures atomic.Int32
 		pay := func(key string) error {

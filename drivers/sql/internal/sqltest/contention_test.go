@@ -57,7 +57,7 @@ func contendProcess(c contendSpec) error {
 	if err != nil {
 		return err
 	}
-	op, err := idem.NewOperation("contention", store, c.Guarantee)
+	op, err := idem.New("contention", store, c.Guarantee)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (b *bank) operation(alias idem.Alias, store driver.Driver, g idem.Guarantee
 func (b *bank) payments() *idem.Operation { return b.operation("payments", b.store, idem.ExactlyOnce) }
 
 func (b *bank) ownTransactions() *idem.Operation {
-	return b.operation("payments", b.store, idem.AtLeastOnce, idem.Strict(), idem.WithOwnTransaction())
+	return b.operation("payments", b.store, idem.AtLeastOnce, idem.WithOwnTransaction())
 }
 
 // enlisting returns a call whose function begins, enlists, and commits the body's transaction.

@@ -38,7 +38,7 @@ func eachTill(t *testing.T, test func(*testing.T, till)) {
 // process returns the operation of a new process, which shares nothing with the others but the database.
 func (x till) process(opts ...idem.OperationOption) *idem.Operation {
 	x.t.Helper()
-	return x.operation("payments", x.store, idem.AtLeastOnce, append(opts, idem.Strict(), idem.WithOwnTransaction())...)
+	return x.operation("payments", x.store, idem.AtLeastOnce, append(opts, idem.WithOwnTransaction())...)
 }
 
 // inEnlistedTx runs body in a new enlisted transaction, and commits if body succeeds.

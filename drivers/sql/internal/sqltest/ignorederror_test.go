@@ -119,7 +119,7 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 			b := servers[name].open(t)
 			b.db.MustExec("CREATE TABLE " + b.table + "_rows (id VARCHAR(50) PRIMARY KEY)")
 			t.Cleanup(func() { b.db.MustExec("DROP TABLE " + b.table + "_rows") })
-			op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce)
+			op, err := idem.New("transfers", b.Store, idem.ExactlyOnce)
 			testenv.Must(t, err)
 			tx := b.db.MustBegin()
 			err = idem.Do(b.Join(t.Context(), tx), "pay-42", func(ctx context.Context) error {
@@ -139,7 +139,7 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 // the second write.
 func checkHabit(t *testing.T, b *bundle, key string, fail func(ctx context.Context, later func() error) error) {
 	t.Helper()
-	op, err := idem.NewOperation("transfers", b.Store, idem.ExactlyOnce, idem.WithWait(time.Minute)) // waits for the server to unlock a killed session's key
+	op, err := idem.New("transfers", b.Store, idem.ExactlyOnce, idem.WithWait(time.Minute)) // waits for the server to unlock a killed session's key
 	testenv.Must(t, err)
 	runs := 0
 	pay := func(ctx context.Context) (string, error) {

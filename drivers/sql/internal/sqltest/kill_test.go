@@ -85,7 +85,7 @@ func (k killSpec) operation(db *sqlx.DB, c *faults.Crasher) (*idem.Operation, er
 	if k.Guarantee != idem.ExactlyOnce {
 		with = append(with, idem.WithLeaseTTL(killLease))
 	}
-	return idem.NewOperation("kills", faults.WithPoints(store, c), k.Guarantee, with...)
+	return idem.New("kills", faults.WithPoints(store, c), k.Guarantee, with...)
 }
 
 // effect returns a function with one effect: a row in its transaction, or a line in a file if it has no transaction.

@@ -132,7 +132,7 @@ func TestLaterDoesNotHideThatAFunctionWritesNothing(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		b := s.open(t)
-		events, err := idem.NewOperation("events", b.Store, idem.AtLeastOnce)
+		events, err := idem.New("events", b.Store, idem.AtLeastOnce)
 		testenv.Must(t, err)
 		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error { return nil })
 		testenv.Must(t, err)

@@ -46,7 +46,7 @@ func TestClaimWithALostReplyIsReleasedWhenTheServerAcceptsConnectionsAgain(t *te
 	db.SetMaxOpenConns(1)
 	store, err := idemsql.New(t.Context(), db, idemsql.WithTable(b.table))
 	testenv.Must(t, err)
-	op, err := idem.NewOperation("transfers", store, idem.AtMostOnce)
+	op, err := idem.New("transfers", store, idem.AtMostOnce)
 	testenv.Must(t, err)
 	run := func(context.Context) error { return nil }
 	testenv.Must(t, idem.Do(t.Context(), "first use of the statements", run, idem.On(op)))

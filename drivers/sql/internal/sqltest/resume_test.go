@@ -56,7 +56,7 @@ func newProgram(t *testing.T, store driver.Driver, s *shop, opts ...idem.Operati
 	t.Helper()
 	p := &program{notices: make(chan idem.Notice, 100), finished: make(chan error, 100)}
 	var err error
-	p.payments, err = idem.NewOperation("payments", store, idem.AtLeastOnce, append([]idem.OperationOption{
+	p.payments, err = idem.New("payments", store, idem.AtLeastOnce, append([]idem.OperationOption{
 		idem.WithLeaseTTL(time.Minute),
 		idem.WithObserver(idem.Observer{
 			Notice: func(_ context.Context, n idem.Notice) {
@@ -196,7 +196,7 @@ func TestKeyIsNotResumedByAnotherVersionOfItsFunction(t *testing.T) {
 	_, _ = p.payOnce(t.Context(), order{"o-1", 500})
 	b.rest(t, "o-1")
 
-	changed, err := idem.NewOperation("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
+	changed, err := idem.New("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
 		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) { p.notices <- n }}))
 	testenv.Must(t, err)
 	_, err = idem.Wrap(changed, "pay", func(o order) (string, error) { return "order " + o.ID, nil }, s.pay, idem.Resumable())
@@ -218,7 +218,7 @@ func TestResumableChecksTheOperation(t *testing.T) {
 		idem.ExactlyOnce: "leave nothing to resume", idem.AtMostOnce: "requires WithReconcile",
 		idem.AtLeastOnce: "another function uses this name",
 	} {
-		op, err := idem.NewOperation("payments", b.Store, g)
+		op, err := idem.New("payments", b.Store, g)
 		testenv.Must(t, err)
 		for range 2 {
 			_, err = idem.Wrap(op, "pay", orderID, new(shop).pay, idem.Resumable())
@@ -269,7 +269,7 @@ func TestNewVersionWithAnotherInputFieldFinishesOldCalls(t *testing.T) {
 
 	s.afterCharge = nil
 	done := make(chan newOrder, 1)
-	payments, err := idem.NewOperation("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
+	payments, err := idem.New("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute),
 		idem.WithTypeName[newOrder]("order"))
 	testenv.Must(t, err)
 	later := &program{payments: payments}
@@ -361,7 +361,7 @@ func TestUnknownOutcomeIsReconciledWithoutAClient(t *testing.T) {
 		} {
 			store, runs, answered := &dying{Store: b.Store}, atomic.Int64{}, make(chan struct{}, 10)
 			op := stores.Operation(t, idem.Alias(name), store, idem.AtMostOnce, idem.WithLeaseTTL(time.Minute),
-				idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return row.outcome, nil }),
+				idem.WithReconcileAfter(0), idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return row.outcome, nil }),
 				idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { answered <- struct{}{} }}))
 			pay, err := idem.Wrap(op, "pay", orderID, func(context.Context, order) (string, error) {
 				if n := runs.Add(1); n > 1 {
@@ -457,7 +457,7 @@ func TestForgottenKeyIsNotResumed(t *testing.T) {
 	halfPaid(t, b, s, "o-1")
 	ended := make(chan error, 1)
 	var op *idem.Operation
-	op, err := idem.NewOperation("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute), idem.WithObserver(idem.Observer{
+	op, err := idem.New("payments", b.Store, idem.AtLeastOnce, idem.WithLeaseTTL(time.Minute), idem.WithObserver(idem.Observer{
 		Notice: func(ctx context.Context, n idem.Notice) {
 			if n.Kind == idem.NoticeResumed { // the function is about to run
 				if err := op.Forget(ctx, "o-1", idem.WithScope("pay")); err != nil {

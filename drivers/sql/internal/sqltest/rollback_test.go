@@ -165,7 +165,7 @@ func TestAtLeastOnceCallInsideATransactionIsNotRolledBack(t *testing.T) {
 	everywhere(t, func(t *testing.T, b *bundle) {
 		t.Helper()
 		memory := stores.Memory(t)
-		mails, err := idem.NewOperation("mails", memory, idem.AtLeastOnce)
+		mails, err := idem.New("mails", memory, idem.AtLeastOnce)
 		testenv.Must(t, err)
 		op := exactlyOnceOn(t, b)
 		fn, runs := pays("paid")

@@ -152,7 +152,7 @@ func serverKilled(t *testing.T, p *testenv.Private, b *bundle) {
 			opts = append(opts, idem.WithLeaseTTL(6*time.Second))
 		}
 		var err error
-		o.op, err = idem.NewOperation("outage", b.Store, g, opts...)
+		o.op, err = idem.New("outage", b.Store, g, opts...)
 		testenv.Must(t, err)
 		o.run(p)
 	}

@@ -41,7 +41,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 		t.Helper()
 		for _, dies := range []bool{false, true} {
 			store := &dying{Store: b.Store}
-			op, err := idem.NewOperation("orders", store, idem.AtLeastOnce, idem.WithRetention(time.Minute))
+			op, err := idem.New("orders", store, idem.AtLeastOnce, idem.WithRetention(time.Minute))
 			testenv.Must(t, err)
 			err = idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 				_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return 500, nil })

@@ -61,7 +61,7 @@ func TestVitessHasNoExactlyOnce(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"8.4.6-Vitess", "8.0.31-PlanetScale"} {
 		store := servers["mysql"].open(t).withVersion(t, version)
-		_, err := idem.NewOperation("orders", store, idem.ExactlyOnce)
+		_, err := idem.New("orders", store, idem.ExactlyOnce)
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "one shard at a time") {
 			t.Errorf("%s: got %v, want ErrConfig with the reason", version, err)
 		}

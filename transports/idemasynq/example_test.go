@@ -1,0 +1,33 @@
+package idemasynq_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/hibiken/asynq"
+
+	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/transports/idemasynq"
+)
+
+func ExampleMiddleware() {
+	store, _ := idemmemory.New()
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
+	once, err := idemasynq.Middleware(orders, idemasynq.Header("idempotency-key"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	mux := asynq.NewServeMux()
+	mux.Use(once)
+	mux.HandleFunc("charge", func(context.Context, *asynq.Task) error { fmt.Println("charging"); return nil })
+	for range 2 { // the task was enqueued twice; in a program, the server calls the mux
+		enqueued := asynq.NewTaskWithHeaders("charge", nil, map[string]string{"idempotency-key": "order-7"})
+		fmt.Println(mux.ProcessTask(context.Background(), enqueued))
+	}
+	// Output:
+	// charging
+	// <nil>
+	// <nil>
+}

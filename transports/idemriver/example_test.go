@@ -1,0 +1,35 @@
+package idemriver_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/riverqueue/river/rivertype"
+
+	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/transports/idemriver"
+)
+
+func ExampleMiddleware() {
+	store, _ := idemmemory.New()
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
+	once, err := idemriver.Middleware(orders, idemriver.Arg("order_id"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	// A program sets river.Config{Middleware: []rivertype.Middleware{once}}. This example calls
+	// the middleware itself.
+	for range 2 { // the job was inserted twice
+		inserted := &rivertype.JobRow{Kind: "charge", EncodedArgs: []byte(`{"order_id":"order-7"}`)}
+		fmt.Println(once.Work(context.Background(), inserted, func(context.Context) error {
+			fmt.Println("charging")
+			return nil
+		}))
+	}
+	// Output:
+	// charging
+	// <nil>
+	// <nil>
+}
