@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-var errDeclined = errors.New("card declined")
+var errDeclined = idem.Permanent(errors.New("card declined"))
 
 type listed struct {
 	Records []recordJSON
@@ -157,7 +157,7 @@ func TestKeyOfAClientCannotControlTheTerminal(t *testing.T) {
 	address := newFile(t)
 	op := operation(t, open(t, address), "payments", idem.AtLeastOnce)
 	const key = "\x1b[2J\u009b31m\nsucceeded"
-	attempt(t, op, key, errors.New(key))
+	attempt(t, op, key, idem.Permanent(errors.New(key)))
 	for _, args := range [][]string{{"list"}, {"show", key}} {
 		got := command(t, append(args, "--store", address)...)
 		if got.status != 0 || strings.ContainsAny(got.stdout, "\x1b\u009b") || !strings.Contains(got.stdout, `\x1b[2J\u009b31m\nsucceeded`) {

@@ -101,7 +101,7 @@ func TestHTMLInAKeyAndItsResultIsShownAsText(t *testing.T) {
 	t.Parallel()
 	const attack = `<img src="x" onerror="document.body.textContent='attacked'">`
 	payments, d := inMemory(t)
-	pay(t, payments, attack, errors.New(attack))
+	pay(t, payments, attack, idem.Permanent(errors.New(attack)))
 	url := serveConsole(t, d)
 	b := openBrowser(t)
 	b.do(chromedp.Navigate(url + "records"))

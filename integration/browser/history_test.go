@@ -56,7 +56,7 @@ func history(t *testing.T) (*idem.Operation, driver.Driver) {
 	pay(t, payments, "pay-42", context.DeadlineExceeded)
 	later(2 * time.Hour)
 	pay(t, on("payouts", idem.AtMostOnce, "worker-2"), "payout-2026-12", context.DeadlineExceeded, idem.WithScope("tenant 7"))
-	pay(t, refunds, "refund-17", errors.New("the card has expired"))
+	pay(t, refunds, "refund-17", idem.Permanent(errors.New("the card has expired")))
 	later(40 * time.Minute)
 	pay(t, payments, "pay-58", context.DeadlineExceeded)
 	running(t, refunds, "refund-18")

@@ -70,7 +70,7 @@ func TestEachKindOfCallHasItsOwnOutcomeAttribute(t *testing.T) {
 			}
 		}
 	}
-	declined := idem.Permanent(&fs.PathError{Op: "charge", Path: "card", Err: errors.New("declined")})
+	declined := &fs.PathError{Op: "charge", Path: "card", Err: errors.New("declined")}
 	for name, c := range map[string]struct {
 		guarantee idem.Guarantee
 		opts      []idem.OperationOption
@@ -78,8 +78,8 @@ func TestEachKindOfCallHasItsOwnOutcomeAttribute(t *testing.T) {
 		do        calls
 		failure   string
 	}{
-		"ran":      {do: twice(declined), failure: "*fs.PathError"},
-		"replayed": {do: twice(declined), failure: "*fs.PathError"},
+		"ran":      {do: twice(declined, allPermanent), failure: "*fs.PathError"},
+		"replayed": {do: twice(declined, allPermanent), failure: "*fs.PathError"},
 		"unknown":  {guarantee: idem.AtMostOnce, do: twice(context.Canceled), failure: "unknown"},
 		"panicked": {failure: "panicked", do: func(ctx context.Context, op idem.ExecuteOption) {
 			defer func() { _ = recover() }()

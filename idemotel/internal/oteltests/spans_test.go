@@ -121,8 +121,8 @@ func TestSpanContainsTheKeyTheOutcomeAndTheErrors(t *testing.T) {
 	var inside trace.SpanContext
 	err := idem.Do(t.Context(), "pay-1", func(ctx context.Context) error {
 		inside = trace.SpanContextFromContext(ctx)
-		return idem.Permanent(declined)
-	}, idem.On(op))
+		return declined
+	}, idem.On(op), allPermanent)
 	span := r.last(t)
 	if !errors.Is(err, declined) || span.Name() != "idem payments" || !span.SpanContext().Equal(inside) {
 		t.Errorf("got %v and the span %q; inside the function, the span was %v", err, span.Name(), inside)

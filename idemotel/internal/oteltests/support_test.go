@@ -93,3 +93,6 @@ func text(s attribute.Set) string { return s.Encoded(attribute.DefaultEncoder())
 func nothing(context.Context) error { return nil }
 
 var guarantees = []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce}
+
+// allPermanent makes a call store its failure without wrapping it in another type.
+var allPermanent = idem.WithClassifier(func(error) idem.FailureKind { return idem.KindDomain })
