@@ -80,12 +80,17 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 	}
 }
 
+// runAnotherWay lists the test files that a check runs although a build constraint excludes them.
+var runAnotherWay = []string{
+	"idemtest/stores_test.go", // idemtest/internal/storetests runs it through an overlay
+}
+
 func TestNoBuildConstraintHidesATestFromTheParts(t *testing.T) {
 	t.Parallel()
 	nightly := build.Default
 	nightly.GOOS, nightly.GOARCH, nightly.CgoEnabled, nightly.BuildTags = "linux", "amd64", true, []string{"race"}
 	eachGoFile(t, func(name string, _ *ast.File) {
-		if !strings.HasSuffix(name, "_test.go") {
+		if !strings.HasSuffix(name, "_test.go") || slices.Contains(runAnotherWay, name) {
 			return
 		}
 		built, err := nightly.MatchFile(path.Split(path.Join(root, name)))
