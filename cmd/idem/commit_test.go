@@ -87,12 +87,15 @@ func (s enlistingService) wantShownCommit(status, retryReceives string) {
 func TestShowSaysThatATransactionCommittedAndWhatARetryReceives(t *testing.T) {
 	t.Parallel()
 	s := newEnlistingService(t)
-	_, _, _ = s.pay(func() error {
+	_, _, err := s.pay(func() error {
 		s.wantShownCommit("running", "a retry has to wait")
 		s.store.DB().MustExec("UPDATE idem_records SET lease_end = claimed_at - 1 WHERE state = 1")
 		s.wantShownCommit("stuck", "a retry receives ErrResultOmitted")
 		return errAfterCommit
 	})
+	if !errors.Is(err, errAfterCommit) {
+		t.Fatalf("got %v, want %v", err, errAfterCommit)
+	}
 	s.wantShownCommit("released", "a retry receives ErrResultOmitted")
 	s.wantOmittedResult()
 	s.wantShownCommit("completed", "a retry receives ErrResultOmitted")
@@ -149,7 +152,8 @@ func TestNotRunIsRefusedAfterACommit(t *testing.T) {
 	wantRefusal(failed)
 
 	succeeded := newEnlistingService(t)
-	_, _, _ = succeeded.pay(func() error { return nil })
+	_, _, err := succeeded.pay(func() error { return nil })
+	testenv.Must(t, err)
 	wantRefusal(succeeded)
 	if result, ran, err := succeeded.pay(func() error { return nil }); result != "receipt 1" || ran || err != nil {
 		t.Errorf("got %q, %v (the function ran: %t), want the stored result", result, err, ran)

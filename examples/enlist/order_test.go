@@ -36,6 +36,15 @@ func TestDeclinedOrderCanBePaidOnceAfterATopUp(t *testing.T) {
 	crowd.WantNumber(t, c.db, "SELECT balance FROM accounts", 600)
 }
 
+func TestCustomersWithTheSameOrderIDEachPay(t *testing.T) {
+	t.Parallel()
+	c := newTestCheckout(t, 1000)
+	c.store.DB().MustExec("INSERT INTO accounts VALUES ('bob', 1000)")
+	testenv.Must(t, c.payOrder(t.Context(), "ann", "order-1", 100))
+	testenv.Must(t, c.payOrder(t.Context(), "bob", "order-1", 200))
+	crowd.WantNumber(t, c.db, "SELECT sum(amount) FROM order_payments", 300)
+}
+
 func TestOrderThatCommittedWithoutAResultIsReportedAsPaid(t *testing.T) {
 	t.Parallel()
 	c := newTestCheckout(t, 1000)
