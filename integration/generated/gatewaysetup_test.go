@@ -45,6 +45,7 @@ func writeError(
 			w.Header().Set("Retry-After", "1")
 		case idemgrpc.OutcomeUnknown:
 			err = &runtime.HTTPStatusError{HTTPStatus: http.StatusInternalServerError, Err: err}
+		default: // the other reasons keep the gateway's usual response
 		}
 	}
 	runtime.DefaultHTTPErrorHandler(ctx, mux, m, w, r, err)

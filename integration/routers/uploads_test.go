@@ -25,7 +25,6 @@ var onNetHTTP = map[string]builder{
 	"idemecho5": through("idemecho5", nil),
 }
 
-//nolint:paralleltest // it sets TMPDIR
 func TestTemporaryFilesOfAnUploadLastExactlyAsLongAsItsRequest(t *testing.T) {
 	for router, build := range onNetHTTP {
 		for name, c := range map[string]struct {
