@@ -82,7 +82,8 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 
 // runAnotherWay lists the test files that a check runs although a build constraint excludes them.
 var runAnotherWay = []string{
-	"idemtest/stores_test.go", // idemtest/internal/storetests runs it through an overlay
+	"idemtest/stores_test.go",          // idemtest/internal/storetests runs it through an overlay
+	"internal/identity/jsonv2_test.go", // CI runs make test-more with Go 1.27
 }
 
 func TestNoBuildConstraintHidesATestFromTheParts(t *testing.T) {
