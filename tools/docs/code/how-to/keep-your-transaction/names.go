@@ -19,4 +19,6 @@ var (
 	pay          http.HandlerFunc
 	authenticate func(http.Handler) http.Handler
 	customerOf   func(*http.Request) (string, error)
+	payments     *idem.Operation
+	rebuild      func(http.ResponseWriter, *http.Request, idemhttp.Problem)
 )

@@ -8,12 +8,14 @@ import (
 	"net/http"
 
 	"connectrpc.com/connect"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
+	idempgx "github.com/idem-go/idem/drivers/pgx"
 	"github.com/idem-go/idem/tools/docs/code/pb"
 	paymentsv1connect "github.com/idem-go/idem/tools/docs/code/pb"
 	"github.com/idem-go/idem/transports/idemconnect"
@@ -35,4 +37,5 @@ var (
 	url          string
 	authenticate grpc.UnaryServerInterceptor
 	tenantOf     func(context.Context) (string, error)
+	pool         *pgxpool.Pool
 )

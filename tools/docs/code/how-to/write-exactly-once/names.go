@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"net/http"
 
 	"entgo.io/ent/dialect"
 	entsql "entgo.io/ent/dialect/sql"
@@ -18,6 +19,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 type Order struct{}
@@ -45,4 +47,5 @@ var (
 	pool        *pgxpool.Pool
 	poolConfig  *pgxpool.Config
 	queries     Queries
+	customerOf  func(*http.Request) (string, error)
 )
