@@ -117,7 +117,8 @@ func protect(t *testing.T, transactional driver.Driver, g idem.Guarantee) protec
 	if g == idem.ExactlyOnce {
 		op = stores.Operation(t, "payments", transactional, g)
 	} else {
-		op = stores.Operation(t, "payments", stores.Memory(t), g, idem.ReplayableSentinel("declined", errNamed))
+		// Only NewOperation stores the unnamed error, which shows how an adapter replays an error that it can't restore.
+		op = stores.LenientOperation(t, "payments", stores.Memory(t), g, idem.ReplayableSentinel("declined", errNamed))
 	}
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 	testenv.Must(t, err)
