@@ -160,6 +160,21 @@ func TestNotRunIsRefusedAfterACommit(t *testing.T) {
 	}
 }
 
+func TestNotRunIsStillRefusedOnceTheCommitMarkIsPurged(t *testing.T) {
+	t.Parallel()
+	s := newEnlistingService(t)
+	s.failAfterCommit()
+	s.wantOmittedResult()
+	s.store.DB().MustExec("DELETE FROM idem_records WHERE id <> ?", []byte("pay-42")) // as a purge does a day later
+
+	for _, args := range [][]string{{"resolve", "--not-run"}, {"resolve", "--not-run", "--replace"}} {
+		if got := s.change(args...); got.status != exitNotChanged || !strings.Contains(got.stderr, "idem forget") {
+			t.Errorf("%v: got %+v, want no change and a hint about idem forget", args, got)
+		}
+	}
+	s.wantOmittedResult()
+}
+
 func TestOperatorRecordsTheResultOfACommitBeforeOrAfterARetry(t *testing.T) {
 	t.Parallel()
 	for _, wasRetried := range []bool{false, true} {

@@ -71,7 +71,7 @@ func TestConsoleExplainsACommitBeforeAndAfterARetry(t *testing.T) {
 		// A page that was loaded before the commit still offers this action.
 		for _, confirmed := range []string{"", "yes"} {
 			status, page := visitConsole(t, book, "change", url.Values{"action": {"not-run"}, "replace": {"yes"}, "confirmed": {confirmed}})
-			if status != http.StatusConflict || !strings.Contains(page, "wouldn't let the function run again") {
+			if status != http.StatusConflict || !strings.Contains(page, "cannot be recorded as not run") {
 				t.Errorf("%s: recording it as not run gave status %d, want a refusal", when, status)
 			}
 		}

@@ -85,10 +85,12 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 		r.Outcome = readOutcome(res.Record.Outcome)
 	}
 	r.State = res.Record.State
-	if r.Steps, err = s.finishedSteps(ctx, &res.Record); err != nil {
+	r.Steps, err = s.finishedSteps(ctx, &res.Record)
+	stepsWereListed := err == nil
+	if !stepsWereListed {
 		r.Note = "Cannot list the finished steps. Check the store user's permissions."
 	}
-	if err := s.separateCommitMark(ctx, &r, res.Record.Generation); err != nil {
+	if err := s.separateCommitMark(ctx, &r, res.Record.Generation, stepsWereListed); err != nil {
 		return Record{}, err
 	}
 	if isJobKey(key) {

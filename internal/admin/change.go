@@ -19,7 +19,7 @@ var (
 	ErrChanged    = errors.New("the record changed since you last saw it; check it again")
 	ErrRunning    = errors.New("a call is running with this key; wait for it to finish")
 	ErrNotUnknown = errors.New("cannot resolve the record")
-	ErrCommitted  = errors.New("the key's transaction committed, so recording it as not run wouldn't let the function run again")
+	ErrCommitted  = errors.New("the key's transaction committed, so it cannot be recorded as not run")
 )
 
 // Reason says who changes a record, and why. Both are required.

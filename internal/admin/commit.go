@@ -16,8 +16,9 @@ import (
 // OmittedResult names what a retry receives after a commit without a result, both in Go and over a transport.
 const OmittedResult = "ErrResultOmitted (response_omitted)"
 
-// separateCommitMark moves the commit mark, which the store lists as a step, from r.Steps to r.HasCommitMark.
-func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation int64) error {
+// separateCommitMark moves the commit mark, which the store lists as a step, from r.Steps to r.HasCommitMark. If the steps weren't
+// listed, it looks for the mark anyway, because an operator would take its absence to mean that nothing committed.
+func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation int64, stepsWereListed bool) error {
 	marks := traits.Of(s.driver).CommitMarks
 	// No step can finish after the commit, so if a real step has the same name, the mark is the later one.
 	position := -1
@@ -26,7 +27,7 @@ func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation in
 			position = i
 		}
 	}
-	if marks == nil || position < 0 {
+	if marks == nil || stepsWereListed && position < 0 {
 		return nil
 	}
 
@@ -34,8 +35,8 @@ func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation in
 	if err != nil {
 		return fmt.Errorf("cannot tell whether the key's transaction committed: %w", err)
 	}
-	if isMark {
-		r.HasCommitMark = true
+	r.HasCommitMark = isMark
+	if isMark && position >= 0 {
 		r.Steps = slices.Delete(r.Steps, position, position+1)
 	}
 	return nil
@@ -70,12 +71,13 @@ func (r Record) ExplainCommit() string {
 	return ""
 }
 
-// CheckFinding returns [ErrCommitted] if recording f would have no effect on r.
+// CheckFinding returns [ErrCommitted] if f says that the function didn't run, although r's transaction committed.
 func (r Record) CheckFinding(f Finding) error { return r.checkAction(f.action) }
 
 func (r Record) checkAction(action driver.ResolveAction) error {
-	// The next call would find the mark and end the key again, and a stored result would be lost.
-	if action == driver.ResolveNotRun && r.HasCommitMark {
+	// While the mark exists, the next call would only end the key again, and a stored result would be lost. Once the mark is purged,
+	// that call would repeat the writes.
+	if action == driver.ResolveNotRun && r.Committed() {
 		return ErrCommitted
 	}
 	return nil

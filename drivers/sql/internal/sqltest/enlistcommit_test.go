@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -64,5 +66,28 @@ func TestOperatorSeesOnlyACommittedMarkAndDoesNotWaitForAnOpenOne(t *testing.T) 
 			}))
 		}, errInterrupted, 1)
 		wantCommitted(true)
+	})
+}
+
+// storeThatCannotListSteps fails as a store does if that one query times out.
+type storeThatCannotListSteps struct{ *idemsql.Store }
+
+func (storeThatCannotListSteps) Steps(context.Context, driver.StepsParams) (driver.StepsResult, error) {
+	return driver.StepsResult{}, context.DeadlineExceeded
+}
+
+func TestOperatorSeesACommitEvenIfTheStepsCannotBeListed(t *testing.T) {
+	t.Parallel()
+	eachTill(t, func(t *testing.T, x till) {
+		t.Helper()
+		x.want(x.process(), func(ctx context.Context) error {
+			return errors.Join(errInterrupted, x.inEnlistedTx(ctx, x.addEntry))
+		}, errInterrupted, 1)
+
+		operator := admin.New(storeThatCannotListSteps{x.store}, nil)
+		record, err := operator.Show(t.Context(), admin.KeyOf(admin.Name{Operation: "payments", Key: "k"}))
+		if err != nil || !record.CommittedWithoutResult() {
+			t.Errorf("got %+v, %v; want a commit without a result", record, err)
+		}
 	})
 }
