@@ -9,10 +9,10 @@ import (
 	"unicode"
 )
 
-// problem is a mistake that a check has found, with its usual remedy.
+// problem is a mistake that a check found, along with its usual remedy.
 type problem struct{ description, remedy string }
 
-// timeoutProblem returns the problem to report if the call in p has not returned within hangTimeout.
+// timeoutProblem describes a call that didn't return within hangTimeout, and suggests the likely cause.
 func (p *Process) timeoutProblem() problem {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -33,8 +33,8 @@ func (w *world) addProblem(p problem) {
 	})
 }
 
-// checkBaselineRun checks the response a of the run without faults. The call must end as the test expects and must claim a key;
-// otherwise the test could pass without testing anything.
+// checkBaselineRun checks the response from the run without faults. The call must end as the test expects and
+// must claim a key, or the test could pass without testing anything.
 func (w *world) checkBaselineRun(a response) {
 	switch {
 	case len(w.problems) > 0:
@@ -47,7 +47,8 @@ func (w *world) checkBaselineRun(a response) {
 	}
 }
 
-// checkResponse checks the response a of p and the effects so far, at the moment when the client gets a.
+// checkResponse runs the checks that apply whenever the client receives a response. It looks for repeated
+// effects, a replay that differs from the first result, and a success with a missing effect.
 func (w *world) checkResponse(p *Process, a response) {
 	for _, e := range w.declaredEffects() {
 		if n := w.countNotUndone(e); n > 1 && !e.mayRepeat && e.undoes == "" {
@@ -83,8 +84,9 @@ func (w *world) checkResponse(p *Process, a response) {
 	}
 }
 
-// isErrorOfSecondFault reports whether p asks its client to retry after the second fault has made one of its requests fail. Such a
-// response is not a replay. The response to the retry is one.
+// isErrorOfSecondFault reports whether p asked its client to retry because the second fault made one of its
+// requests fail. That response isn't a replay, so it may differ from the first result. The replay comes with
+// the next retry.
 func (w *world) isErrorOfSecondFault(p *Process, a response) bool {
 	failsRequest := slices.Contains([]Fault{Outage, Timeout, LostReply}, w.schedule.second.fault)
 	return failsRequest && p == w.recoveryProcess && a.status == statusRetry
@@ -119,8 +121,8 @@ func (w *world) remedyForRepeated(e *Effect) string {
 		"Send Attempt.StepKey to a service that deduplicates by key, or use AtMostOnce and don't retry the effect yourself."
 }
 
-// checkFinalState checks the effects and the last response at the end of a schedule. effectsBeforeRetry is the number of effects
-// that had happened before the client's first retry.
+// checkFinalState checks the effects and the last response at the end of a schedule. effectsBeforeRetry is the
+// number of effects that happened before the client's first retry.
 func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	if len(w.problems) > 0 {
 		return
@@ -173,7 +175,7 @@ func (w *world) checkFinalState(last response, effectsBeforeRetry int) {
 	}
 }
 
-// leftoverEffectProblems returns a problem for each effect that must not remain if the call has failed permanently.
+// leftoverEffectProblems returns a problem for each effect that a permanently failed call should have undone.
 func (w *world) leftoverEffectProblems() (problems []problem) {
 	for _, e := range w.declaredEffects() {
 		if w.countNotUndone(e) > 0 && !e.mayRemain && e.undoes == "" {
@@ -200,7 +202,8 @@ func (w *world) declaredEffects() []*Effect {
 	return slices.SortedFunc(maps.Values(w.effects), func(a, b *Effect) int { return strings.Compare(a.name, b.name) })
 }
 
-// countOccurrences returns how often an effect has happened. The caller must hold w.mu, unless no process is running.
+// countOccurrences returns how many times an effect happened. The caller must hold w.mu, unless no process is
+// running.
 func (w *world) countOccurrences(name string) (n int) {
 	for _, o := range w.occurrences {
 		if o.Name == name {
@@ -210,7 +213,7 @@ func (w *world) countOccurrences(name string) (n int) {
 	return n
 }
 
-// countNotUndone returns how often an effect has happened without being undone.
+// countNotUndone returns how many times an effect happened, minus how many times it was undone.
 func (w *world) countNotUndone(e *Effect) int {
 	n := w.countOccurrences(e.name)
 	for _, other := range w.declaredEffects() {
@@ -221,7 +224,8 @@ func (w *world) countNotUndone(e *Effect) int {
 	return n
 }
 
-// failureReport returns the first problem with the timeline, or "". Later problems are mostly its consequences.
+// failureReport formats the first problem with the timeline, or returns "" if there were no problems. Later
+// problems are left out because most of them follow from the first.
 func (w *world) failureReport() string {
 	if len(w.problems) == 0 {
 		return ""

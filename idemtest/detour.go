@@ -6,18 +6,19 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A function that continues with other steps after a transient failure takes a fallback path, such as a second provider. idem does
-// not store that failure. So if the process dies on the fallback path, the next run takes the usual path too.
+// This file checks fallback paths. A function takes one when it moves on to other steps after a transient
+// failure, for example by trying a second provider. idem doesn't store that failure, so if the process crashes
+// on the fallback path, the next run takes the usual path as well.
 
-// stepOutcome records whether a process has completed or released a step.
+// stepOutcome records that a process completed or released a step.
 type stepOutcome struct {
 	process   int
 	step      string // as returned by stepOrJobLabel
-	completed bool   // false: the step's key was released
+	completed bool   // false if the step's key was released
 }
 
-// recordStepOutcome appends a [stepOutcome] if key is the key of a step or a job. recorded is true for Complete and false for
-// Release. err is the error of that request; if it is not nil, nothing is appended.
+// recordStepOutcome notes how a step or job ended, and ignores other keys. recorded is true after Complete and
+// false after Release. If that request failed with err, nothing is noted.
 func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 	if step := stepOrJobLabel(key); step != "" && err == nil {
 		p.world.update(func() {
@@ -28,12 +29,13 @@ func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 
 // fallbackPath describes the additional crash in a schedule whose first fault makes the function take a fallback path.
 type fallbackPath struct {
-	crashAfterStep      faultInjection // injected into the first process after it has finished a step of the fallback path
+	crashAfterStep      faultInjection // hits the first process after it finishes a fallback step
 	failedStep          string         // the step whose failure led to the fallback path
 	baselineEffectCount int            // how many effects the call has without faults
 }
 
-// findFallbackPath returns the fallback path that the first process has taken, or false if it has taken none.
+// findFallbackPath reports whether the first process took a fallback path, meaning that after one step failed,
+// it completed another that the baseline never ran.
 func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	var failed []string
 	for _, end := range w.stepOutcomes {
@@ -53,7 +55,7 @@ func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	return fallbackPath{}, false
 }
 
-// checkFallbackPath reports a problem if the function has had the effects of both the usual path and the fallback path.
+// checkFallbackPath reports a problem if both the usual path and the fallback path took effect.
 func (w *world) checkFallbackPath() {
 	d := w.schedule.fallback
 	returned := slices.ContainsFunc(w.stepOutcomes, func(end stepOutcome) bool { return end.process > 1 && end.step == d.failedStep && end.completed })
@@ -65,7 +67,7 @@ func (w *world) checkFallbackPath() {
 	}
 }
 
-// countNonRepeatable returns how many effects have happened, without those that may repeat.
+// countNonRepeatable returns how many effects happened, ignoring those declared with [MayRepeat].
 func (w *world) countNonRepeatable() (n int) {
 	for _, e := range w.declaredEffects() {
 		if !e.mayRepeat {

@@ -53,7 +53,8 @@ func Explore(t *testing.T, build func(*Process) Call, opts ...Option) {
 	}
 }
 
-// exploreSchedule runs a schedule, and then those that add a second fault to it. baseline is the run without any fault.
+// exploreSchedule runs a schedule, followed by the variants that add a second fault to it. baseline is the run
+// without faults.
 func (c *config) exploreSchedule(t *testing.T, s faultSchedule, baseline *world) {
 	t.Helper()
 
@@ -89,7 +90,7 @@ func (c *config) exploreSchedule(t *testing.T, s faultSchedule, baseline *world)
 // Fault is something that goes wrong at a point.
 type Fault string
 
-// The faults.
+// These are the faults that [Explore] injects.
 const (
 	Crash     Fault = "crash"      // the process crashes
 	Timeout   Fault = "timeout"    // an effect happens, but returns context.DeadlineExceeded
@@ -113,13 +114,13 @@ func (i faultInjection) String() string {
 	return string(i.fault) + " " + strings.ReplaceAll(i.point, "/", "-")
 }
 
-// faultSchedule says what goes wrong in one subtest.
+// faultSchedule describes what goes wrong in one subtest.
 type faultSchedule struct {
 	first              faultInjection // the fault in the first process
 	second             faultInjection // the fault in the first process that handles a retry or runs Resume
 	resumeBeforeRetry  bool           // Resume runs after the first fault, before the client retries
 	clientNeverRetries bool           // the client gives up after the first fault; see [Abandon]
-	fallback           fallbackPath   // the zero value: the first process has only one fault
+	fallback           fallbackPath   // zero unless the first process has a second fault
 }
 
 func (s faultSchedule) String() string {
@@ -132,7 +133,7 @@ func (s faultSchedule) String() string {
 	return s.first.String()
 }
 
-// singleFaultSchedules returns the schedules with one fault, given a run without faults.
+// singleFaultSchedules returns every one-fault schedule, using the points that the baseline run reached.
 func (c *config) singleFaultSchedules(baseline *world) (all []faultSchedule) {
 	first := baseline.processes[0]
 	for _, i := range c.possibleInjections(first) {
@@ -154,15 +155,15 @@ func (c *config) secondFaults(w *world) []faultInjection {
 	return c.possibleInjections(w.recoveryProcess)
 }
 
-// possibleInjections returns what could have gone wrong in a process. They are sorted by name, because parallel steps reach their
-// points in any order.
+// possibleInjections returns every fault that could have hit p. The result is sorted by name, because parallel
+// steps reach their points in any order.
 func (c *config) possibleInjections(p *Process) []faultInjection {
 	all := slices.DeleteFunc(slices.Clone(p.possibleInjections), func(i faultInjection) bool { return slices.Contains(c.excludedFaults, i.fault) })
 	slices.SortFunc(all, func(a, b faultInjection) int { return cmp.Compare(a.String(), b.String()) })
 	return all
 }
 
-// sampleEvenly returns at most limit injections, at even distances.
+// sampleEvenly returns up to limit evenly spaced injections.
 func sampleEvenly(all []faultInjection, limit int) []faultInjection {
 	chosen := make([]faultInjection, min(limit, len(all)))
 	for i := range chosen {

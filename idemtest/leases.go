@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 )
 
-// simulatedLeaseDriver is a driver whose leases last until their process dies or pauses. It tracks the leases itself. In the
-// underlying store each lease expires at once, so that no schedule has to wait for a lease to expire.
+// simulatedLeaseDriver makes leases last until their process crashes or pauses. It tracks them itself, while
+// the underlying store's leases expire immediately, so no schedule has to wait for one to expire.
 type simulatedLeaseDriver struct {
 	driver.Driver
 
@@ -58,9 +58,11 @@ func (l *simulatedLeaseDriver) Release(ctx context.Context, params driver.Releas
 	return res, err
 }
 
-// inFlightResult returns the result for claim, and true, if another call holds the key. If p handles a [Duplicate] and finds a
-// key in progress for the second time, inFlightResult kills p. p is then polling for the original process, which stays suspended
-// until p returns, so both would wait for ever.
+// inFlightResult returns an InFlight result and true if another call holds the key.
+//
+// If p is handling a [Duplicate] and finds a key in progress a second time, inFlightResult kills p. At that
+// point p is polling for the original process, which stays suspended until p returns, so both would wait
+// forever.
 func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResult, running bool) {
 	w := p.world
 	singleWriter := w.store.Capabilities().SingleWriter
@@ -68,7 +70,7 @@ func (p *Process) inFlightResult(claim driver.ClaimParams) (res driver.ClaimResu
 
 	w.update(func() {
 		o, owned := w.owners[claim.Key]
-		for _, call := range w.callsInUserTx { // the uncommitted transaction of such a call still locks its key
+		for _, call := range w.callsInUserTx { // an uncommitted transaction still locks the call's key
 			if call.claim.Key == claim.Key && call.process != p {
 				o, owned = call.keyOwner, true
 			}
@@ -137,8 +139,8 @@ func (p *Process) recordClaimEnd(key driver.Key, what string, err error) {
 	})
 }
 
-// holdsLeaseAndNoTx reports whether the process holds a lease and has no open transaction. Only then is [Pause] possible, because
-// a transaction does not expire.
+// holdsLeaseAndNoTx reports whether the process holds a lease and has no open transaction. [Pause] is possible
+// only then, because transactions don't expire.
 func (p *Process) holdsLeaseAndNoTx() bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -150,7 +152,7 @@ func (p *Process) holdsLeaseAndNoTx() bool {
 	return false
 }
 
-// expireLeases ends the leases of the process.
+// expireLeases frees the keys that the process holds, as if its leases ran out.
 func (p *Process) expireLeases() {
 	w := p.world
 	w.update(func() {

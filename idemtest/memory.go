@@ -11,7 +11,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
-// memoryStore is the default store: the memory driver, with transactions that contain only records.
+// memoryStore is the default store. It extends the memory driver with transactions that contain only records.
 type memoryStore struct{ *idemmemory.Store }
 
 func openMemory(tb testing.TB) driver.Driver {
@@ -31,7 +31,7 @@ func (m memoryStore) Capabilities() driver.Capabilities {
 	return caps
 }
 
-// undoLog lists the records that a transaction and those nested in it have written.
+// undoLog lists the records to delete if a transaction rolls back, including any that its nested transactions wrote.
 type undoLog struct {
 	mu      sync.Mutex
 	records []driver.ResolveParams
@@ -43,7 +43,7 @@ func (l *undoLog) add(records ...driver.ResolveParams) {
 	l.records = append(l.records, records...)
 }
 
-// deleteRecordParams returns the request that removes the record of a granted claim.
+// deleteRecordParams returns a request that deletes a granted claim's record.
 func deleteRecordParams(p *driver.ClaimParams, granted *driver.ClaimResult) driver.ResolveParams {
 	return driver.ResolveParams{Key: p.Key, Fence: granted.Fence, Action: driver.ResolveForget, Format: p.Format}
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/engine/resume"
 )
 
-// lapsedPostponementDriver is a driver whose postponements end at once, as the leases of the simulation do. Resume postpones a key
-// for a lease before it claims the key. If its process dies in between, the next Resume must find the key without waiting.
+// lapsedPostponementDriver makes postponements end immediately, like the simulation's leases. Resume postpones
+// a key for the length of a lease before claiming it. If the process crashes in between, the next Resume has to
+// find the key without waiting.
 type lapsedPostponementDriver struct {
 	driver.Driver
 	driver.Resumer
@@ -26,7 +27,7 @@ func withLapsedPostponements(store driver.Driver) driver.Driver {
 func (d *lapsedPostponementDriver) Unwrap() driver.Driver { return d.Driver }
 
 func (d *lapsedPostponementDriver) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
-	if p.For <= resume.MaxAge { // a key that is postponed for longer waits for its caller, and Resume must leave it alone
+	if p.For <= resume.MaxAge { // a longer delay means the key waits for its caller, so Resume must leave it alone
 		p.For = time.Nanosecond
 	}
 	return d.Resumer.Postpone(ctx, p)

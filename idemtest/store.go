@@ -11,11 +11,11 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// processStore is the store that a process uses. It has a fault point before and after each request.
+// processStore is one process's view of the store. It adds a fault point before and after each request.
 type processStore struct {
 	driver.Driver
 
-	replyLosingDriver driver.Driver // the same store, whose replies are lost
+	replyLosingDriver driver.Driver // the same store, but it loses every reply
 	process           *Process
 }
 
@@ -47,7 +47,7 @@ func (s *processStore) Release(ctx context.Context, p driver.ReleaseParams) (dri
 	return sendWithFaultPoints(ctx, s, "release", p.Key, driver.Driver.Release, p)
 }
 
-// Renew has no fault points, because renewals depend on the clock. A lease lasts until its process dies or pauses.
+// Renew has no fault points, because renewals depend on the clock. A lease lasts until its process crashes or pauses.
 func (*processStore) Renew(_ context.Context, p driver.RenewParams) (driver.RenewResult, error) {
 	return driver.RenewResult{LeaseLeft: p.Lease}, nil
 }
@@ -66,7 +66,7 @@ func (s *processStore) Resolve(ctx context.Context, p driver.ResolveParams) (dri
 	return resolver.Resolve(ctx, p)
 }
 
-// Verify returns each warning only once in a test, although every process of every schedule asks.
+// Verify returns each warning only once per test, even though every process in every schedule calls it.
 func (s *processStore) Verify(ctx context.Context, p driver.VerifyParams) (driver.VerifyResult, error) {
 	verifier, ok := driver.As[driver.Verifier](s.Driver)
 	if !ok {
@@ -80,8 +80,8 @@ func (s *processStore) Verify(ctx context.Context, p driver.VerifyParams) (drive
 	return res, err
 }
 
-// sendWithFaultPoints sends a request, with a fault point before and after it. The store does not see the cancellation of ctx, so
-// that the engine never continues in the background, and each run of a schedule is the same.
+// sendWithFaultPoints sends a request with a fault point before and after it. It hides ctx's cancellation from
+// the store, so that the engine never continues in the background and a schedule runs the same way every time.
 func sendWithFaultPoints[P, R any](
 	ctx context.Context, s *processStore, verb string, key driver.Key, send func(driver.Driver, context.Context, P) (R, error), params P,
 ) (none R, err error) {
@@ -116,7 +116,8 @@ func sendWithFaultPoints[P, R any](
 	return result, err
 }
 
-// driverFor returns the driver for the named request: the one that loses replies, if that fault is scheduled.
+// driverFor returns the driver to send the named request to. If a [LostReply] is scheduled for the request,
+// that driver loses the reply.
 func (s *processStore) driverFor(name string) driver.Driver {
 	if s.process.scheduledFaultAt("to "+name, LostReply) == LostReply {
 		return s.replyLosingDriver
@@ -124,29 +125,29 @@ func (s *processStore) driverFor(name string) driver.Driver {
 	return s.Driver
 }
 
-// isJobLastErrorKey reports whether key is the key of the record that holds the last error of a job of idem.Later. Only operators
-// read that record, so the requests for it have no fault points, and are not in the timeline.
+// isJobLastErrorKey reports whether key belongs to the record that holds an idem.Later job's last error. Only
+// operators read that record, so its requests have no fault points and stay out of the timeline.
 func (w *world) isJobLastErrorKey(key driver.Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.jobLastErrorKeys[key]
 }
 
-// keySpaceOf returns the key space in which key is stored; see [idem.WithKeySpace]. By default, the key space is the alias of the
-// operation.
+// keySpaceOf returns the key space that key is stored in, which defaults to the operation's alias. See
+// [idem.WithKeySpace].
 func keySpaceOf(key driver.Key) string {
 	scopes, ok := identity.SplitParts(key.Scope)
 	switch {
 	case !ok:
 		return key.Scope
-	case len(scopes) == 2 && scopes[1] == "": // the scope of a step begins with the scope of the call that contains the step
+	case len(scopes) == 2 && scopes[1] == "": // a step's scope starts with the enclosing call's scope
 		return keySpaceOf(driver.Key{Scope: scopes[0]})
 	}
 	return scopes[0]
 }
 
-// stepOrJobLabel returns the text that identifies key in the timeline and in the names of fault points: " of step NAME" for a
-// step, " of NAME" for a job of idem.Later, and otherwise "".
+// stepOrJobLabel returns the suffix that identifies key in the timeline and in fault point names: " of step
+// NAME" for a step, " of NAME" for an idem.Later job, and "" for anything else.
 func stepOrJobLabel(key driver.Key) string {
 	if name := laterJobName(key); name != "" {
 		return " of " + name
@@ -154,7 +155,7 @@ func stepOrJobLabel(key driver.Key) string {
 	if scopes, _ := identity.SplitParts(key.Scope); len(scopes) != 2 || scopes[1] != "" {
 		return ""
 	}
-	parts, _ := identity.SplitParts(key.ID) // the key of the call, its generation and the path of the step
+	parts, _ := identity.SplitParts(key.ID) // the call's key, its generation, and the step's path
 	if len(parts) != 3 {
 		return " of a step" // the key was too long, and ends with a hash
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// simulatedTx is the simulated transaction of an ExactlyOnce call. It holds the effects that happen when the call commits.
+// simulatedTx stands in for an ExactlyOnce call's transaction. It holds effects back until the call commits.
 type simulatedTx struct {
-	outer          *simulatedTx // the transaction of the outer call, if this call is nested
-	begunByUser    bool         // the service has begun the transaction itself
+	outer          *simulatedTx // the outer call's transaction, if this call is nested
+	begunByUser    bool         // the service began the transaction itself
 	pendingEffects []effectOccurrence
 }
 
@@ -71,7 +71,7 @@ func (s *processStore) transactWithFaultPoints(
 	}
 
 	below := s.Driver
-	if tx.outer == nil && !tx.begunByUser { // in any other case, the outer call or the service commits
+	if tx.outer == nil && !tx.begunByUser { // otherwise, the outer call or the service commits
 		below = s.driverFor(commit)
 	}
 	transactor, _ := driver.As[driver.Transactor](below)
@@ -89,9 +89,9 @@ func (s *processStore) transactWithFaultPoints(
 	return res, err
 }
 
-// isTxRetryAfterCancel records token, and reports whether the engine repeats Transact with it, to learn whether the transaction
-// was committed, after the client has disconnected. The engine does that only if the store was slow, so a reply would make the
-// timeline depend on the speed of the machine.
+// isTxRetryAfterCancel records token and reports whether the engine is repeating Transact, after the client
+// disconnected, to find out whether the transaction committed. The engine does that only if the store was slow,
+// so replying would make the timeline depend on the machine's speed.
 func (p *Process) isTxRetryAfterCancel(token driver.Token) bool {
 	p.world.mu.Lock()
 	defer p.world.mu.Unlock()
@@ -135,7 +135,7 @@ func (l *simulatedLeaseDriver) Transact(
 		if err != nil || res.Claim.Decision != driver.DecisionInFlight || p.handlesDuplicate {
 			break
 		}
-		time.Sleep(time.Millisecond) // the server has not yet rolled back the transaction of a dead process
+		time.Sleep(time.Millisecond) // the server is still rolling back a dead process's transaction
 	}
 
 	switch tx, _ := ctx.Value(transactionKey{}).(*simulatedTx); {
@@ -156,13 +156,13 @@ func (l *simulatedLeaseDriver) Transact(
 	return res, err
 }
 
-// commitEffects lets the effects of a transaction happen. The caller holds the mutex.
+// commitEffects records a committed transaction's effects as having happened. The caller must hold w.mu.
 func (w *world) commitEffects(pending []effectOccurrence) {
 	w.occurrences = append(w.occurrences, pending...)
 	w.anyTxCommitted = true
 }
 
-// runUntilCrash calls fn. If the process dies, fn stays frozen, and the returned error rolls the transaction back.
+// runUntilCrash calls fn. If the process crashes, fn stays frozen, and the returned error rolls the transaction back.
 func (p *Process) runUntilCrash(ctx context.Context, claim driver.ClaimResult, fn driver.TransactFunc) (driver.CompleteParams, error) {
 	type result struct {
 		outcome driver.CompleteParams
