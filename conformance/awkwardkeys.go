@@ -16,8 +16,8 @@ import (
 // step's link to its parent. The checks in this file send awkward keys through every call that takes or returns a key or a scope.
 // Each one is part of the case whose rule it checks.
 
-// awkwardKeys returns keys that are easily confused, cut, or misread. Since each key costs several requests in several cases, the
-// list has only one or two keys of each kind.
+// awkwardKeys returns keys that are easily confused, truncated, or misread. Since each key costs several
+// requests in several cases, the list has only one or two of each kind.
 func awkwardKeys() []driver.Key {
 	long := strings.Repeat("k", driver.MaxKeyPart-1)
 	keys := []driver.Key{
@@ -26,7 +26,7 @@ func awkwardKeys() []driver.Key {
 		{Scope: "x/", ID: "y"}, {Scope: "x", ID: "/y"},
 	}
 
-	// A collation, an encoding, or a prefix index makes these names equal.
+	// A collation, an encoding, or a prefix index can make these names compare equal.
 	for name, lookalikes := range inKeyOrder(map[string][]string{
 		"abc":      {"Abc", "abc ", "abc\x00", "ábc"},
 		"\xff":     {"\xfe"},
@@ -42,7 +42,7 @@ func awkwardKeys() []driver.Key {
 	for b := range everyByte {
 		everyByte[b] = byte(b)
 	}
-	// A pattern, a parser, or a query language gives these characters a meaning.
+	// These characters are special in patterns, parsers, or query languages.
 	for _, name := range []string{
 		"a%", "a_c", "a*", "a?c", "a[b]c", "{a}", `a'"\`, "$a.b#c|d,e;f=g&h+i%20", " a\tb\n", "01", "áßıİ\u212aa\u0301\ufffd🔑", string(everyByte),
 	} {
@@ -74,7 +74,7 @@ func awkwardClaims(p driver.ClaimParams) (claims []driver.ClaimParams) {
 	return claims
 }
 
-// bytesOfKey returns an input or an outcome that identifies its key.
+// bytesOfKey returns bytes that identify k, for use as an input or outcome.
 func bytesOfKey(k driver.Key) []byte { return []byte("for " + k.String()) }
 
 // lastingCompleteParams returns a completion that outlasts a case on a slow store, with an outcome that identifies its key.
@@ -173,7 +173,7 @@ func (s *suite) wantAwkwardKeysListed() {
 	}
 }
 
-// wantKeysOfScope checks that a call returned exactly the keys with the scope and the sorted IDs.
+// wantKeysOfScope checks that a call returned exactly the expected keys from one scope. wantIDs must be sorted.
 func (s *suite) wantKeysOfScope(call string, got []driver.Key, scope string, wantIDs []string) {
 	var ids []string
 	for _, k := range got {
@@ -222,7 +222,7 @@ func (s *suite) wantAwkwardKeysUnfinishedAfterCrash() {
 
 func (s *suite) wantAwkwardKeysScheduled() {
 	for _, p := range awkwardClaims(resumableClaim("", time.Hour)) {
-		s.inTransaction(s.ctx, newID(), func(ctx context.Context) error { // one for each key, because a store may limit its size
+		s.inTransaction(s.ctx, newID(), func(ctx context.Context) error { // one transaction per key, since a store may limit their size
 			s.schedule(ctx, p, driver.DecisionClaimed)
 			return nil
 		})
@@ -253,7 +253,7 @@ func (s *suite) wantAwkwardKeysPostponed() {
 	}
 }
 
-// awkwardStep is the finished step of an awkward key.
+// awkwardStep is a finished step that belongs to an awkward key.
 type awkwardStep struct {
 	of    driver.StepOf
 	claim driver.ClaimParams

@@ -50,7 +50,7 @@ func RunBenchmarks(b *testing.B, h Harness) {
 	}
 }
 
-// benchmarkWorker makes the calls of a benchmark. Its methods are called concurrently.
+// benchmarkWorker makes a benchmark's driver calls. Its methods are called concurrently.
 type benchmarkWorker struct {
 	s          *suite
 	tx         driver.Transactor

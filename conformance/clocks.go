@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// In a bubble of testing/synctest, the clock begins in the year 2000. The backend is outside of the bubble, and its
-// clock shows the real time. So a handle that is opened in a bubble is like one in an application whose clock is
-// decades behind.
+// These cases simulate clock skew with testing/synctest. A bubble's clock starts in the year 2000, while the
+// backend runs outside the bubble on real time. A handle opened in a bubble therefore behaves like one in an
+// application whose clock is decades behind.
 
 var clockCases = []testCase{
 	{
@@ -38,7 +38,7 @@ var clockCases = []testCase{
 	},
 }
 
-// withClockBehind runs f with another handle of the store, in a bubble whose clock is decades behind.
+// withClockBehind runs f with another handle to the store, in a bubble whose clock is decades behind.
 func (s *suite) withClockBehind(f func(b *suite)) {
 	t, ok := s.TB.(*testing.T)
 	if !ok {
@@ -47,7 +47,7 @@ func (s *suite) withClockBehind(f func(b *suite)) {
 	ended := make(chan *recorder)
 	go func() {
 		defer close(ended)
-		defer s.recoverPanic() // synctest panics if the goroutines of the bubble wait for each other
+		defer s.recoverPanic() // synctest panics if the bubble's goroutines deadlock
 		var r *recorder
 		synctest.Test(t, func(t *testing.T) {
 			r = runRecorded(t, func(r *recorder) {
@@ -56,14 +56,14 @@ func (s *suite) withClockBehind(f func(b *suite)) {
 				b.ctx = context.WithValue(r.Context(), driverCtxKey{}, b.d)
 				f(&b)
 			})
-			time.Sleep(longDuration) // gives goroutines of the handle time to end
+			time.Sleep(longDuration) // let the handle's goroutines exit
 		})
 		ended <- r
 	}()
 	select {
 	case r := <-ended:
 		if r == nil {
-			s.FailNow() // recoverPanic has recorded the panic
+			s.FailNow() // recoverPanic already recorded the panic
 		}
 		if r.Failed() {
 			s.Fatalf("in an application whose clock is decades behind:\n%s", r.text())
@@ -83,7 +83,7 @@ func (s *suite) wantNearBackendTime(what string, got, want time.Time) {
 	}
 }
 
-// wantBackendTimes checks that all times in the result of a claim come from the backend's clock.
+// wantBackendTimes checks that every time in a claim's result comes from the backend's clock.
 func (s *suite) wantBackendTimes(res driver.ClaimResult, want time.Time) {
 	s.wantNearBackendTime("DecidedAt", res.DecidedAt, want)
 	s.wantNearBackendTime("ClaimedAt", res.ClaimedAt, want)

@@ -42,7 +42,8 @@ var contentionCases = []testCase{
 	},
 }
 
-// wantOneOfManyGranted makes many concurrent claims like p. It checks that one is granted, and that the rest get the given decision.
+// wantOneOfManyGranted sends many concurrent copies of p, each with its own token. It checks that one is
+// granted and that the rest receive the given decision.
 func (s *suite) wantOneOfManyGranted(p driver.ClaimParams, others driver.Decision) {
 	const n = 64
 	handles := s.openHandles(4)
@@ -107,7 +108,7 @@ func ownersExcludeEachOther(s *suite) {
 			if before := fence.Swap(res.Fence); res.Fence <= before {
 				s.Errorf("the fence is %d, want more than the previous fence, %d", res.Fence, before)
 			}
-			time.Sleep(time.Millisecond) // gives the others time to claim the key, which must fail
+			time.Sleep(time.Millisecond) // give the others time to try claiming the key, which must fail
 			owners.Add(-1)
 			if _, err := d.Release(s.ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token}); err != nil {
 				s.Errorf("Release returned %v", err)
@@ -131,7 +132,6 @@ func distinctKeysAreIndependent(s *suite) {
 	})
 }
 
-// claimsOfDistinctKeys returns claims of n different keys.
 func (s *suite) claimsOfDistinctKeys(n int) []driver.ClaimParams {
 	list := make([]driver.ClaimParams, n)
 	for i := range list {

@@ -96,7 +96,7 @@ func correctionChecksFromState(s *suite) {
 	}
 }
 
-// makeUnfinishedKey returns the claim of a key that is unfinished in StateClaimed or StateReleased.
+// makeUnfinishedKey leaves a key unfinished in StateClaimed or StateReleased, and returns its claim.
 func (s *suite) makeUnfinishedKey(state driver.State) (driver.ClaimParams, driver.ClaimResult) {
 	p := resumableClaim(state.String(), time.Millisecond)
 	won := s.wantGranted(p)

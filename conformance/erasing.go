@@ -33,7 +33,7 @@ var erasingCases = []testCase{
 // uniqueOutcome returns an outcome that no other record has.
 func uniqueOutcome() []byte { return []byte("secret " + newID()) }
 
-// wantStoreContains checks whether the store has the text.
+// wantStoreContains checks that the text is present in the store, or absent if want is false.
 func (s *suite) wantStoreContains(what string, text []byte, want bool) {
 	if got := s.h.Contains(s, s.d, text); got != want {
 		s.Errorf("Harness.Contains for %s returned %v, want %v", what, got, want)
@@ -62,7 +62,7 @@ func (s *suite) wantTombstone(p driver.ClaimParams) {
 	}
 }
 
-// purgeAll purges in small steps until nothing is left.
+// purgeAll purges in small batches until nothing is left.
 func (s *suite) purgeAll() { s.purgeInBatchesOf(2) }
 
 func (s *suite) purgeInBatchesOf(limit int) {
@@ -138,8 +138,9 @@ func (s *suite) wantPostponedErasures() {
 	}
 }
 
-// deletesExpiredOutcome reports whether an ordinary record disappears after the clock moves. It doesn't if the store deletes
-// records by a clock that Advance can't move, which is for purging/deletes-what-is-over to report.
+// deletesExpiredOutcome reports whether an ordinary record disappears after the clock moves. It won't if the
+// store deletes records by a clock that Advance can't move. Reporting that is left to the
+// purging/deletes-what-is-over case.
 func (s *suite) deletesExpiredOutcome() bool {
 	_, _, outcome := s.storeUniqueOutcome("ordinary", formerLife, 0)
 	s.waitForExpiry(severalWeeks)
@@ -185,7 +186,7 @@ func erasingRemovesSteps(s *suite) {
 	type call struct {
 		p      driver.ClaimParams
 		fence  int64
-		result []byte // the result of the key's steps
+		result []byte // the result that each step stores
 	}
 	calls := map[string]call{}
 	// The key whose steps have to stay is older than one forgotten key, and newer than another.

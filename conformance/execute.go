@@ -54,8 +54,8 @@ var executeCases = []testCase{
 
 const executeKey = "pay-42"
 
-// newOperation returns a new operation that keeps its records in d. All these operations have the same
-// name, so a case can use several of them to simulate several processes.
+// newOperation returns an operation that stores its records in d. The name is always the same, so a case can
+// create several to simulate several processes.
 func (s *suite) newOperation(d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	logger := slog.New(slog.NewTextHandler(logWriter{s.recorder}, nil))
 	op, err := idem.NewOperation("conformance", d, g, append(opts, idem.WithLogger(logger))...)
@@ -65,7 +65,7 @@ func (s *suite) newOperation(d driver.Driver, g idem.Guarantee, opts ...idem.Ope
 	return op
 }
 
-// logWriter writes the log of the engine into the log of the case.
+// logWriter forwards the engine's log to the case's log.
 type logWriter struct{ r *recorder }
 
 func (n logWriter) Write(p []byte) (int, error) {
@@ -168,10 +168,10 @@ func oneConcurrentCallRuns(s *suite) {
 }
 
 func duplicateGetsErrInProgress(s *suite) {
-	d, lasts := s.d, func() { time.Sleep(longDuration / 2) } // called four times, so the function runs for twice the lease
+	d, lasts := s.d, func() { time.Sleep(longDuration / 2) } // called four times, so the function runs twice as long as the lease
 	switch {
 	case s.h.Bubble:
-	case s.caps.Ephemeral: // the engine does not renew the leases of an ephemeral store
+	case s.caps.Ephemeral: // the engine doesn't renew leases on an ephemeral store
 		lasts = func() {}
 	default:
 		d, lasts = s.earlyRenewingDriver()

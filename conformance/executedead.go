@@ -42,7 +42,7 @@ var executeCrashCases = []testCase{
 	},
 }
 
-// crashingDriver is the driver of a process that dies before it records an outcome.
+// crashingDriver simulates a process that crashes before it can store an outcome.
 type crashingDriver struct{ driver.Driver }
 
 func (crashingDriver) Complete(context.Context, driver.CompleteParams) (driver.CompleteResult, error) {
@@ -53,7 +53,7 @@ func (crashingDriver) Release(context.Context, driver.ReleaseParams) (driver.Rel
 	return driver.ReleaseResult{}, driver.ErrLost
 }
 
-// simulateCrash simulates a process that dies during a call, and waits until its lease has expired.
+// simulateCrash makes a call whose process crashes partway through, then waits for its lease to expire.
 func (s *suite) simulateCrash(g idem.Guarantee, opts ...idem.ExecuteOption) idem.Result[string] {
 	res, err := s.execute(s.newOperation(crashingDriver{faults.WithLapsedLeases(s.d)}, g), funcReturning("lost"), opts...)
 	if err != nil || res.Recorded {

@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// wantErrLost makes the named calls with the token of p, and checks that they return ErrLost.
+// wantErrLost makes the named calls with p's token and checks that they return ErrLost.
 func (s *suite) wantErrLost(p driver.ClaimParams, calls ...string) {
 	for _, call := range calls {
 		var err error
@@ -26,8 +26,8 @@ func (s *suite) wantErrLost(p driver.ClaimParams, calls ...string) {
 	}
 }
 
-// wantRecordUnchanged checks that f does not change the record of the key. It claims the key before and after f, and compares the
-// results. Neither claim may be granted.
+// wantRecordUnchanged checks that f leaves the key's record alone. It claims the key before and after f and
+// compares the results. Neither claim may be granted.
 func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	observeRecord := func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
@@ -43,7 +43,7 @@ func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	}
 }
 
-// withoutRelativeTimes returns the result without the fields that depend on the current time.
+// withoutRelativeTimes clears the fields that depend on the current time, so that two results can be compared.
 func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	res.LeaseLeft, res.LifeLeft, res.DecidedAt = 0, 0, time.Time{}
 	res.ClaimedAt, res.CompletedAt = res.ClaimedAt.UTC(), res.CompletedAt.UTC()
@@ -53,7 +53,8 @@ func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	return res
 }
 
-// trackSlowestCall starts timing a call, and returns a function that stops the timer. The slowest call is remembered.
+// trackSlowestCall starts timing a call and returns a function that stops the timer. The suite keeps the
+// longest time, so that its clock checks can allow for a slow store.
 func (s *suite) trackSlowestCall() func() {
 	sent := time.Now()
 	return func() {
@@ -75,7 +76,8 @@ func (s *suite) wantSameTime(what string, got, want time.Time) {
 	}
 }
 
-// wantPositiveAtMost checks that d is above 0 and at most limit, which may be rounded up to the precision of the backend's clock.
+// wantPositiveAtMost checks that d is positive and at most limit, allowing for rounding up to the backend's
+// clock precision.
 func (s *suite) wantPositiveAtMost(what string, d, limit time.Duration) {
 	if d <= 0 || d-s.maxLeaseSkew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
 		s.Errorf("%s is %v, want more than 0 and at most %v", what, d, limit)

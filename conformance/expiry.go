@@ -91,7 +91,8 @@ func retainedForDecades(s *suite) {
 	}
 }
 
-// makeExpiredKey returns the claim of a key whose outcome has expired, leaving a tombstone of the given duration.
+// makeExpiredKey completes a key and lets its outcome expire, leaving a tombstone of the given duration. It
+// returns the key's claim.
 func (s *suite) makeExpiredKey(tombstone time.Duration) driver.ClaimParams {
 	p := s.claimParams()
 	s.wantGranted(p)

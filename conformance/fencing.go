@@ -75,7 +75,7 @@ func fenceRisesWithEachClaim(s *suite) {
 func fenceRisesAfterForget(s *suite) {
 	rises := s.risingFenceChecker()
 	p := s.claimParams()
-	for range 5 { // so fast that the clock may show the same time
+	for range 5 { // fast enough that the clock may not advance
 		res := s.wantGranted(p)
 		rises("a forget", res)
 		s.complete(completeParams(p))

@@ -53,7 +53,7 @@ func newerFormatIsRefused(s *suite) {
 
 // wantErrNewerFormat checks that claims with a lower format return ErrNewerFormat.
 func (s *suite) wantErrNewerFormat(what string, p driver.ClaimParams) {
-	for _, old := range []driver.ClaimParams{p, withNewToken(p)} { // with the token of the owner, and with another one
+	for _, old := range []driver.ClaimParams{p, withNewToken(p)} { // with the owner's token, then with another
 		old.Format = testFormat
 		if res, err := s.d.Claim(s.ctx, old); !errors.Is(err, driver.ErrNewerFormat) {
 			s.Errorf("%s: the claim with a lower format returned %v, %v; want ErrNewerFormat", what, res.Decision, err)

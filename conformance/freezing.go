@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// wantOneCommitAfterFreeze stops a transaction until its lease is over, as if its process were frozen, and sends a duplicate through
-// the peer. The driver may refuse the duplicate or let it take over, so either transaction may fail, but only one may commit.
+// wantOneCommitAfterFreeze stalls a transaction until its lease expires, as if its process were frozen, and
+// sends a duplicate through the peer. The driver may refuse the duplicate or let it take over, so either
+// transaction may fail, but only one may commit.
 func (s *suite) wantOneCommitAfterFreeze(peer driver.Driver) {
 	id := newID()
 	frozen := exactlyOnceClaim(id)
@@ -36,8 +37,8 @@ func (s *suite) wantOneCommitAfterFreeze(peer driver.Driver) {
 	}
 }
 
-// whileFrozen runs fn in a transaction, and delays the commit until the lease of p is over and f has returned. It ignores the
-// result of the transaction.
+// whileFrozen runs fn in a transaction and delays the commit until p's lease expires and f returns. It ignores
+// the transaction's result.
 func (s *suite) whileFrozen(p driver.ClaimParams, fn driver.TransactFunc, f func()) {
 	entered, ended := make(chan struct{}), make(chan struct{})
 	thawed, thaw := context.WithTimeout(s.ctx, 4*s.hangTimeout()) // only times out if f waits for this transaction

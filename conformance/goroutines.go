@@ -11,9 +11,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A goroutine inherits the profiler labels of the goroutine that started it. So the goroutines of a case can be
-// distinguished from those of the cases that run at the same time. A connection pool may start some goroutines when it
-// opens a connection. These are tolerated, because their number does not grow with each call.
+// These cases look for leaked goroutines. A goroutine inherits its creator's profiler labels, which
+// distinguishes one case's goroutines from any in cases running at the same time. A connection pool may start a
+// few goroutines when it opens a connection. Those are tolerated, because their number doesn't grow with each
+// call.
 
 var goroutineCases = []testCase{
 	{
@@ -32,11 +33,11 @@ const (
 	goroutineLabel       = "idem conformance case"
 	callsPerRound        = 24
 	leakThreshold        = callsPerRound / 2 // a round must leave fewer goroutines than this
-	goroutineExitTimeout = longDuration      // how long goroutines may take to end
+	goroutineExitTimeout = longDuration      // how long goroutines may take to exit
 )
 
-// checkNoGoroutineLeak makes several rounds of calls. It succeeds as soon as a round adds fewer than leakThreshold goroutines. The
-// first rounds may fill connection pools.
+// checkNoGoroutineLeak makes several rounds of calls and passes as soon as one round adds fewer than
+// leakThreshold goroutines. It allows several rounds because the first ones may be filling connection pools.
 func (s *suite) checkNoGoroutineLeak(call func(ctx context.Context, n int)) {
 	label := newID()
 	before := 0
@@ -55,8 +56,8 @@ func (s *suite) checkNoGoroutineLeak(call func(ctx context.Context, n int)) {
 	s.Errorf("after 3 rounds of %d calls, %d goroutines are left:\n%s", callsPerRound, before, goroutineStacks(label))
 }
 
-// countRemainingGoroutines returns the number of goroutines with the label. It waits until that number drops below the given
-// threshold, or for about goroutineExitTimeout.
+// countRemainingGoroutines counts the goroutines that carry label. It first waits up to about
+// goroutineExitTimeout for the count to drop below enough.
 func (s *suite) countRemainingGoroutines(label string, enough int) (n int) {
 	for wait := time.Millisecond; ; wait *= 2 {
 		n = 0
@@ -72,8 +73,8 @@ func (s *suite) countRemainingGoroutines(label string, enough int) (n int) {
 	}
 }
 
-// goroutineStacks returns the stacks of the goroutines with the label. Each stack begins with the number of goroutines that
-// have it.
+// goroutineStacks returns stack traces for the goroutines that carry label. Each trace starts with the number
+// of goroutines that share it.
 func goroutineStacks(label string) string {
 	var all strings.Builder
 	_ = pprof.Lookup("goroutine").WriteTo(&all, 1)   // never fails
@@ -87,8 +88,8 @@ func goroutineStacks(label string) string {
 	return strings.Join(some, "\n\n")
 }
 
-// withEachContextEnding calls f four times: with a context that does not end, one that has ended, one that is cancelled during the
-// call, and one with a short deadline.
+// withEachContextEnding calls f four times: with a live context, one that's already canceled, one that's
+// canceled during the call, and one with a short deadline.
 func withEachContextEnding(ctx context.Context, f func(ctx context.Context)) {
 	f(ctx)
 	for _, end := range []func(cancel context.CancelFunc){
@@ -105,7 +106,7 @@ func withEachContextEnding(ctx context.Context, f func(ctx context.Context)) {
 	f(ctx)
 }
 
-// callEveryMethod calls Claim, Renew, Complete and Release. It ignores their results, which other cases check.
+// callEveryMethod calls Claim, Renew, Complete, and Release. It ignores their results, which other cases check.
 func (s *suite) callEveryMethod(ctx context.Context, n int) {
 	p := s.claimParams()
 	p.Key = key(fmt.Sprint("call ", n))

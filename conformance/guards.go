@@ -80,7 +80,7 @@ func liveAtMostOnceClaimIsInFlight(s *suite) {
 	s.wantPositiveAtMost("LeaseLeft", res.LeaseLeft, longDuration)
 }
 
-// makeUncertainKey returns an AtMostOnce claim whose lease has expired, and its result.
+// makeUncertainKey makes an AtMostOnce claim and lets its lease expire. It returns the claim and its result.
 func (s *suite) makeUncertainKey() (driver.ClaimParams, driver.ClaimResult) {
 	p := atMostOnceClaim(time.Millisecond)
 	p.Fingerprint = fingerprint("mine")

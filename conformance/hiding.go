@@ -33,7 +33,7 @@ var hideTransactionCases = []testCase{
 
 var errRollBack = errors.New("roll back")
 
-// tryWriteWithTxHidden tries to write an effect as an AtLeastOnce function would, and reports whether that has succeeded.
+// tryWriteWithTxHidden tries to write an effect as an AtLeastOnce function would, and reports whether it succeeded.
 func (s *suite) tryWriteWithTxHidden(ctx context.Context, id string) bool {
 	defer func() { _ = recover() }() // Effect may panic if the context carries no transaction
 
@@ -42,7 +42,6 @@ func (s *suite) tryWriteWithTxHidden(ctx context.Context, id string) bool {
 	return s.h.Effect(driver.HideTransactions(ctx), id) == nil
 }
 
-// wantRollback checks that a transaction has returned errRollBack.
 func (s *suite) wantRollback(err error) {
 	if !errors.Is(err, errRollBack) {
 		s.Errorf("the transaction returned %v, want the error of its function", err)
@@ -79,7 +78,8 @@ func hidingKeepsInnerTransaction(s *suite) {
 	s.wantEffects(id, 0)
 }
 
-// findTransaction calls FindTransaction, and checks whether the result carries a transaction.
+// findTransaction calls FindTransaction and checks that the returned context carries a transaction, or doesn't
+// if want is false.
 func (s *suite) findTransaction(ctx context.Context, want bool) context.Context {
 	f, _ := driver.As[driver.TransactionFinder](s.d)
 	ctx = f.FindTransaction(ctx)

@@ -18,7 +18,8 @@ var inputCases = []testCase{
 	},
 }
 
-// largestInput returns bytes that don't compress. The engine limits an input to the size of an outcome too.
+// largestInput returns the largest input that the engine would send, made of bytes that don't compress. The
+// engine applies the outcome size limit to inputs too.
 func (s *suite) largestInput() []byte {
 	size := idem.MaxResumableInput
 	if s.caps.MaxOutcome > 0 {
@@ -29,7 +30,7 @@ func (s *suite) largestInput() []byte {
 	return input
 }
 
-// wantStoredInput checks that the key of p is unfinished, with the input of p.
+// wantStoredInput checks that p's key is unfinished and still has p's input.
 func (s *suite) wantStoredInput(when string, p driver.ClaimParams) {
 	s.waitForExpiry(time.Millisecond)
 	var listed []byte

@@ -59,7 +59,7 @@ func (s *suite) inspect(k driver.Key) driver.InspectResult {
 	return res
 }
 
-// wantState inspects the key of p, and checks the state of its record.
+// wantState inspects p's key and checks its record's state.
 func (s *suite) wantState(p driver.ClaimParams, want driver.State) driver.Record {
 	res := s.inspect(p.Key)
 	if !res.Found || res.Record.State != want {
@@ -105,7 +105,7 @@ func inspectShowsCurrentRecord(s *suite) {
 	}
 }
 
-// wantRecordOfClaim checks that the record contains what the claim has stored.
+// wantRecordOfClaim checks that the record contains what the claim stored.
 func (s *suite) wantRecordOfClaim(r driver.Record, p driver.ClaimParams, won driver.ClaimResult) {
 	got := driver.Record{
 		Key: r.Key, Guarantee: r.Guarantee, OnLapse: r.OnLapse, Fence: r.Fence, Generation: r.Generation,
@@ -175,7 +175,7 @@ func (s *suite) listStates(p driver.ListParams) map[driver.Key]driver.State {
 	return states
 }
 
-// listRecords returns the records of all pages, by key. It checks that no page has more than Limit.
+// listRecords pages through List and returns the records by key. It checks that no page exceeds Limit.
 func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 	l, _ := driver.As[driver.Lister](s.d)
 	all := make(map[driver.Key]driver.Record)

@@ -63,7 +63,7 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 			return
 		}
 		c := completeParams(p)
-		c.Outcome, c.Retention = strconv.AppendInt(nil, int64(i), 10), time.Hour // so that it does not expire before the last key is done
+		c.Outcome, c.Retention = strconv.AppendInt(nil, int64(i), 10), time.Hour // so it doesn't expire before the last key is done
 		s.complete(c)
 	})
 	each(func(i int, p driver.ClaimParams) {

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// The stories of these cases follow the contract: there is one for each call that sets or changes the time at which a record
-// may be deleted. timeline.go explains how they're played.
+// These cases check that no record is deleted early. They follow the contract, with one story for each call
+// that sets or changes when a record may be deleted. timeline.go explains how stories are played.
 var lastingCases = []testCase{
 	{
 		"lasting/leases",
@@ -71,7 +71,7 @@ var lastingCases = []testCase{
 // renewedLease is longer than FenceMemory, so a deletion time that ignores the renewal is too early.
 const renewedLease = 2 * time.Hour
 
-// The functions below are first parts of stories.
+// The functions below set up a key as the first part of a story.
 
 func claimBriefly(k *storyKey) { k.claim(k.briefClaim()) }
 
@@ -100,8 +100,8 @@ func (k *storyKey) briefTombstone() time.Duration {
 	return 0
 }
 
-// freeKeys are the ways in which a key comes to be available to any claim. All but the first two leave a record with an early
-// deletion time, which the next claim has to replace.
+// freeKeys lists the ways a key can become available to any claim. All but the first two leave a record with an
+// early deletion time, which the next claim has to replace.
 var freeKeys = []story{
 	{name: "a new key"},
 	{name: "another new key"}, // neighbors use opposite handles, so the most common write is tried on both with each duration
@@ -121,7 +121,7 @@ var freeKeys = []story{
 	}},
 }
 
-// claimableKeys adds the keys that only some claims may take over.
+// claimableKeys extends freeKeys with the keys that only some claims may take over.
 var claimableKeys = slices.Concat(freeKeys, []story{
 	{name: "an uncertain key", needs: needs{declaresAtMostOnce, declaresReconcile}, before: func(k *storyKey) {
 		crashGuarded(k)
@@ -130,7 +130,7 @@ var claimableKeys = slices.Concat(freeKeys, []story{
 	{name: "an unfinished key", needs: needs{declaresAtLeastOnce, isResumer}, before: releaseUnfinished},
 })
 
-// resolvableKey is a first part of a story, and the ResolveParams.From for the record that it leaves.
+// resolvableKey pairs a story's first part with the ResolveParams.From that matches the record it leaves.
 type resolvableKey struct {
 	story
 	from driver.State
@@ -150,7 +150,7 @@ var (
 	})
 )
 
-// onEach returns a story for each of the first parts, which continues as the given story does.
+// onEach combines each of the first parts with then, which supplies the rest of the story.
 func onEach(firstParts []story, then story) []story {
 	stories := make([]story, len(firstParts))
 	for i, first := range firstParts {
@@ -225,8 +225,9 @@ var crashStories = slices.Concat(
 			k.claim(withTombstone(k.takeOverClaim(formerLife), finite(d)))
 			k.expectFor(plus(longDuration+formerLife, d), k.continuesGeneration)
 		}},
-		// The contract promises the retention of such a claim only "if nothing else happens to the record". So after a renewal, it may
-		// still count from the end of the first lease. The engine adds the longest lease to the retention for that reason.
+		// The contract promises this claim's retention only "if nothing else happens to the record", so after a
+		// renewal, it may still count from the end of the first lease. That's why the engine adds the longest
+		// lease to the retention.
 		{name: "Claim, Renew, and a crash", write: func(k *storyKey, d time.Duration) {
 			k.claim(k.takeOverClaim(d))
 			k.renew(renewedLease)
@@ -235,7 +236,7 @@ var crashStories = slices.Concat(
 	},
 )
 
-// keepSpans adds a Keep that is shorter than FenceMemory.
+// keepSpans extends lifeSpans with a Keep that's shorter than FenceMemory.
 var keepSpans = append([]time.Duration{0}, lifeSpans...)
 
 var releaseStories = slices.Concat(

@@ -54,7 +54,7 @@ func (k *storyKey) replaysSteps() error {
 	return nil
 }
 
-// expectStepsFor says that the steps have to last until d after the write, when the key itself has to pass the check.
+// expectStepsFor expects the steps to last until d after the write, at which point the key itself has to pass check.
 func (k *storyKey) expectStepsFor(d time.Duration, check func() error) {
 	for _, sweepAt := range []time.Duration{formerLife, 3 * day} {
 		if sweepAt < d {

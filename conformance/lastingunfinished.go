@@ -22,7 +22,8 @@ func releaseUnfinished(k *storyKey) {
 
 func crashGuardedWithInput(k *storyKey) { k.claim(k.withInput(k.guardedClaim(formerLife))) }
 
-// expectUnfinishedForever also looks at the key in between, because a driver may clean up its index while it lists keys.
+// expectUnfinishedForever expects the key to stay unfinished until the horizon. It also checks partway there,
+// because a driver may clean up its index while listing keys.
 func (k *storyKey) expectUnfinishedForever() {
 	k.expectFor(2*monthsLong, k.isUnfinished)
 	k.expectFor(horizon, k.isUnfinished)

@@ -17,15 +17,14 @@ const (
 	needsPrefix            = "needs "
 )
 
-// resultTable contains the results of all drivers, for a Markdown table with one row for each case and one column for each
-// driver.
+// resultTable holds every driver's results, for a Markdown table with one row per case and one column per driver.
 type resultTable map[string]resultColumn // by driver
 
-// resultColumn contains the results of a driver, by the name of the case.
+// resultColumn holds one driver's results, keyed by case name.
 type resultColumn map[string]string
 
-// cellSeverity returns a higher number for the result that counts if two runs differ: a failure outweighs a pass, and a pass
-// outweighs a run that didn't test the rule.
+// cellSeverity ranks results to decide which one counts when two runs differ. A failure outranks a pass, and a
+// pass outranks a run that didn't test the rule.
 func cellSeverity(cell string) int {
 	switch {
 	case cell == cellFailed:
@@ -41,7 +40,7 @@ func cellSeverity(cell string) int {
 	}
 }
 
-// mergeWorse merges the results of another run of the same driver into c.
+// mergeWorse merges another run of the same driver into c, keeping the more severe result for each case.
 func (c resultColumn) mergeWorse(other resultColumn) {
 	for name, cell := range other {
 		if c[name] == "" || cellSeverity(cell) > cellSeverity(c[name]) {
@@ -116,8 +115,8 @@ func writeSeparatorRow(b *strings.Builder, columns int) {
 	b.WriteString("|---" + strings.Repeat("|---", columns) + "|\n")
 }
 
-// parseResultTable parses a text that String has returned. Cases that no longer exist are parsed too, but [resultTable.String]
-// does not print them.
+// parseResultTable parses the output of [resultTable.String]. Cases that no longer exist are parsed too, but
+// String doesn't print them.
 func parseResultTable(text string) resultTable {
 	m := make(resultTable)
 	var group string
@@ -146,7 +145,6 @@ func parseResultTable(text string) resultTable {
 	return m
 }
 
-// splitRow returns the cells of a row.
 func splitRow(line string) []string {
 	inner, ok := strings.CutPrefix(line, "| ")
 	if !ok {

@@ -7,7 +7,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// need is something that a case needs.
+// need is a requirement that the driver or harness must meet for a case to run.
 type need struct {
 	description string
 	isMet       func(s *suite) bool
@@ -16,7 +16,7 @@ type need struct {
 // harnessField is a need that the harness has to meet. Without it, a rule that applies to the driver is unproven.
 type harnessField struct {
 	need
-	name      string              // of the field of Harness
+	name      string              // the field's name in Harness
 	appliesTo func(s *suite) bool // whether the rules that need the field apply to the driver
 }
 
@@ -44,7 +44,7 @@ func (n needs) String() string {
 	return strings.Join(words, ", ")
 }
 
-// firstUnmet returns the first need that is not met, or "" if all are.
+// firstUnmet describes the first unmet need, or returns "" if all are met.
 func (n needs) firstUnmet(s *suite) string {
 	for _, one := range n {
 		if !one.isMet(s) {
@@ -54,8 +54,8 @@ func (n needs) firstUnmet(s *suite) string {
 	return ""
 }
 
-// missingField returns the field of the harness without which a case is unproven. It returns false if the case can run, or
-// doesn't apply to the driver.
+// missingField returns the unset harness field that leaves a case unproven. It returns false if the case can
+// run or doesn't apply to the driver.
 func (n needs) missingField(s *suite) (missing harnessField, ok bool) {
 	for _, one := range n {
 		if one.isMet(s) {
@@ -76,7 +76,6 @@ func (n needs) hasHarnessField() bool {
 	return slices.ContainsFunc(harnessFields, func(f harnessField) bool { return n.has(f.need) })
 }
 
-// has reports whether the list contains the need.
 func (n needs) has(other need) bool {
 	return slices.ContainsFunc(n, func(one need) bool { return one.description == other.description })
 }

@@ -47,7 +47,7 @@ func allByteValues() []byte {
 	return all
 }
 
-// wantOutcomeRoundTrip completes a new key with the outcome, and checks that a duplicate gets the same bytes.
+// wantOutcomeRoundTrip completes a new key with the outcome and checks that a duplicate receives the same bytes.
 func (s *suite) wantOutcomeRoundTrip(id string, want []byte) {
 	p := s.claimParams()
 	p.Key = key(id)
@@ -77,10 +77,10 @@ func largeOutcomesAreNotTruncated(s *suite) {
 	}
 }
 
-// oversizedOutcomeSize is above 16 MiB, a common limit of databases.
+// oversizedOutcomeSize exceeds 16 MiB, a common database limit.
 const oversizedOutcomeSize = 17 << 20
 
-// randomBytes returns n random bytes, so that compression does not make them smaller.
+// randomBytes returns n bytes that are random so that compression can't shrink them.
 func randomBytes(n int) []byte {
 	b := randomData()
 	if n > len(b) {

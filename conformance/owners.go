@@ -47,7 +47,7 @@ func withOwner(p driver.ClaimParams, owner string) driver.ClaimParams {
 	return p
 }
 
-// wantOwner checks that a duplicate of p gets the decision and the owner.
+// wantOwner checks that a duplicate of p receives the given decision and owner.
 func (s *suite) wantOwner(p driver.ClaimParams, d driver.Decision, owner string) {
 	if res := s.wantDecision(d, withOwner(p, "a duplicate")); res.Owner != owner {
 		s.Errorf("the owner of the key is %q, want %q", res.Owner, owner)

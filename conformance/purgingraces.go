@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A purge that finds a record and deletes it in a second step has to check that the record is still the one that it found.
+// A purge that finds a record and deletes it in a second step has to check that it's still the same record.
 var purgingRaceCases = []testCase{
 	{
 		"purging/races-with-new-outcomes",
@@ -86,7 +86,7 @@ func purgeRacesWithNewOutcomes(s *suite) {
 		}
 		s.waitForExpiry(2*longDuration + driver.FenceMemory)
 
-		// From round to round, the purge begins before, with, or after the claims.
+		// The purge starts before, with, or after the claims, depending on the round.
 		purgeDelay := min(max(writeTook, 100*time.Microsecond), time.Second) * time.Duration(round%4-1) / 2
 		s.runConcurrently(keysPerRound+1, func(i int) {
 			if i == keysPerRound {

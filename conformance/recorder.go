@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// recorder is the [testing.TB] of one case. It only records failures and messages, so that a case can fail without
+// recorder is one case's [testing.TB]. It only records failures and messages, so that a case can fail without
 // failing the test.
 type recorder struct {
 	testing.TB // for the other methods, such as TempDir
@@ -19,8 +19,8 @@ type recorder struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	try          int  // counts the runs of the case, from 1
-	inconclusive bool // a delay may have hidden a fault, and no try is left
+	try          int  // which run of the case this is, starting at 1
+	inconclusive bool // a delay may have hidden a fault, and no attempts remain
 
 	mu       sync.Mutex
 	lines    []string
@@ -29,7 +29,7 @@ type recorder struct {
 	cleanups []func()
 }
 
-// runRecorded runs f and then its cleanups, even if f fails, panics or exits.
+// runRecorded runs f and then its cleanups, even if f fails, panics, or exits.
 func runRecorded(t testing.TB, f func(r *recorder)) *recorder {
 	r := &recorder{TB: t}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -39,7 +39,7 @@ func runRecorded(t testing.TB, f func(r *recorder)) *recorder {
 		defer r.cleanup()
 		returned := false
 		defer func() {
-			if !returned && !r.Skipped() { // for example because the driver has called runtime.Goexit
+			if !returned && !r.Skipped() { // for example, if the driver called runtime.Goexit
 				r.Fail()
 			}
 		}()
@@ -80,7 +80,7 @@ func (r *recorder) log(s string) {
 	r.lines = append(r.lines, strings.TrimSuffix(s, "\n"))
 }
 
-// text returns all messages. It leaves out a message that is equal to the one before it.
+// text returns all messages, collapsing consecutive duplicates.
 func (r *recorder) text() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,7 +103,7 @@ func (r *recorder) Cleanup(f func()) {
 	r.cleanups = append(r.cleanups, f)
 }
 
-// Name differs for each try, because a harness may name its tables after the test.
+// Name differs for each attempt, because a harness may name its tables after the test.
 func (r *recorder) Name() string {
 	if r.try <= 1 {
 		return r.TB.Name()

@@ -13,13 +13,13 @@ import (
 	"testing"
 )
 
-// reportFlag is a flag of go test, for example:
+// reportFlag is passed to go test, for example:
 //
 //	go test ./mydriver -conformance.report=$PWD/conformance.md
 var reportFlag = flag.String("conformance.report", "",
 	"write the results of the conformance suite to `file` as a Markdown table (only one test process at a time)")
 
-// startedReportColumns records the columns of the report that this process has begun to write. Its mutex also protects the file.
+// startedReportColumns records which report columns this process started writing. Its mutex also protects the file.
 var startedReportColumns = struct {
 	mu    sync.Mutex
 	begun map[[2]string]bool // by file and driver
@@ -40,8 +40,8 @@ func (f *runResults) add(name, cell string) {
 	f.cells[name] = cell
 }
 
-// resultCell returns the result of the case for the report's table. A function of the harness can skip a case that needs it. The
-// rule is then unproven, unless the message begins with needsPrefix. After any other skip, the result is empty.
+// resultCell returns the case's entry in the report table. If a harness function skips a case that needs it,
+// the rule is unproven, unless the message starts with needsPrefix. Any other skip leaves the cell empty.
 func (c testCase) resultCell(knownFailures map[string]string, r *recorder) string {
 	reason, known := knownFailures[c.name]
 	switch {
@@ -60,7 +60,7 @@ func (c testCase) resultCell(knownFailures map[string]string, r *recorder) strin
 	}
 }
 
-// unprovenSummary says how many rules are unproven, and how to prove them. It's empty if there are none.
+// unprovenSummary describes how many rules are unproven and how to prove them. It's empty if there are none.
 func (f *runResults) unprovenSummary() string {
 	var total int
 	var advice []string
@@ -117,8 +117,7 @@ func (f *runResults) write(file, driver string) error {
 	return os.WriteFile(file, []byte(m.String()), 0o644)
 }
 
-// compareWithReport fails the test if the report in the file differs from the results. It does not compare cases that did not
-// run.
+// compareWithReport fails the test if the report in file differs from the results. It ignores cases that didn't run.
 func (f *runResults) compareWithReport(t testing.TB, file, driver string) {
 	t.Helper()
 	text, err := os.ReadFile(file)

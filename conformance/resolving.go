@@ -89,7 +89,7 @@ func (s *suite) wantResolved(p driver.ClaimParams, fence int64, a driver.Resolve
 	}
 }
 
-// wantResolveRefused calls Resolve. It checks that the action is not applied, and that the result has this state and fence.
+// wantResolveRefused checks that Resolve refuses the action and reports the given state and fence.
 func (s *suite) wantResolveRefused(p driver.ResolveParams, state driver.State, fence int64) driver.ResolveResult {
 	res := s.resolve(p)
 	if res.Applied || res.State != state || res.Fence != fence {

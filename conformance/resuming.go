@@ -88,7 +88,7 @@ var resumingCases = []testCase{
 	},
 }
 
-// listUnfinished returns the unfinished keys of the scope that the cases use.
+// listUnfinished returns the unfinished keys in the scope that the cases use.
 func (s *suite) listUnfinished() []driver.UnfinishedKey {
 	r, _ := driver.As[driver.Resumer](s.d)
 	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 100})
@@ -337,7 +337,8 @@ func sameInputRefusesOtherInput(s *suite) {
 	}
 }
 
-// wantReconcilingToKeepFirstInput checks that SameInput also applies to a claim that has the fence of an uncertain record.
+// wantReconcilingToKeepFirstInput checks that SameInput also applies to a claim that names an uncertain
+// record's fence.
 func (s *suite) wantReconcilingToKeepFirstInput() {
 	p := withKeyID(atMostOnceClaim(longDuration), "uncertain")
 	p.Input = []byte("first input")
@@ -501,7 +502,8 @@ func unfinishedPagesByDueAt(s *suite) {
 		s.Errorf("the pages have the keys %q, want %q", got, want)
 	}
 
-	// Many keys can have the same DueAt, so a page that left out this time would skip those that didn't fit on the page before.
+	// Many keys can share a DueAt, so a page that excluded this exact time would skip any that didn't fit on
+	// the previous page.
 	res, err := r.Unfinished(s.ctx, driver.UnfinishedParams{Scope: key("").Scope, Limit: 2, From: from})
 	if err != nil || len(res.Keys) != 1 {
 		s.Errorf("with From set to the last DueAt, Unfinished returned %d keys, %v; want only the key with that DueAt", len(res.Keys), err)

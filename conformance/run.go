@@ -35,11 +35,10 @@ func Run(t *testing.T, h Harness) {
 	}
 }
 
-// applicableCases returns the test cases that can run. It leaves out those that need a feature which the driver or the
-// harness lacks.
+// applicableCases returns the cases that can run, omitting any that need a feature the driver or harness lacks.
 func (h Harness) applicableCases(t *testing.T, found *runResults) (cases []testCase) {
 	t.Helper()
-	leftOut := make(map[string]int) // the number of cases, by what is missing
+	leftOut := make(map[string]int) // cases counted by what they're missing
 	r := h.runRecorded(t, func(r *recorder) {
 		s := newSuite(r, h)
 		for _, c := range allCases() {
@@ -83,7 +82,7 @@ func runGroup(t *testing.T, h Harness, group string, cases []testCase, found *ru
 	})
 }
 
-// validate returns a message if the harness is not valid.
+// validate describes what's wrong with the harness, or returns "" if it's valid.
 func (h Harness) validate() string {
 	if h.Open == nil {
 		return "Harness.Open is required"
@@ -112,7 +111,8 @@ func (h Harness) validate() string {
 	return ""
 }
 
-// execute runs the case until it fails or asks for no other try, and returns what the last try recorded.
+// execute runs the case until it fails or stops asking for another attempt, and returns what the last attempt
+// recorded.
 func (c testCase) execute(t *testing.T, h Harness) *recorder {
 	for try := 1; ; try++ {
 		var again bool
@@ -131,7 +131,7 @@ func (c testCase) execute(t *testing.T, h Harness) *recorder {
 	}
 }
 
-// runRecorded runs f, in a bubble of package synctest if the harness asks for one.
+// runRecorded runs f, inside a synctest bubble if the harness asks for one.
 func (h Harness) runRecorded(t *testing.T, f func(r *recorder)) (r *recorder) {
 	if !h.Bubble {
 		return runRecorded(t, f)
@@ -140,7 +140,7 @@ func (h Harness) runRecorded(t *testing.T, f func(r *recorder)) (r *recorder) {
 	return r
 }
 
-// report passes the result of the case to the test.
+// report passes the case's result on to the real test.
 func (c testCase) report(t testing.TB, knownFailures map[string]string, r *recorder) {
 	t.Helper()
 	reason, known := knownFailures[c.name]

@@ -77,7 +77,7 @@ func scheduleTakesEffectAtCommit(s *suite) {
 	s.wantAwkwardKeysScheduled()
 }
 
-// scheduleInNestedCall schedules the key "nested" in a call that joins the transaction of ctx and succeeds.
+// scheduleInNestedCall schedules the key "nested" in a call that joins ctx's transaction and succeeds.
 func (s *suite) scheduleInNestedCall(ctx context.Context) {
 	s.inTransaction(ctx, "inner", func(ctx context.Context) error {
 		s.schedule(ctx, resumableClaim("nested", time.Hour), driver.DecisionClaimed)
@@ -145,7 +145,7 @@ func savepointUndoesItsOwnKeys(s *suite) {
 			}()
 			select {
 			case <-scheduled:
-			case <-time.After(s.shortDuration()): // a driver may let the goroutine wait for the end of the savepoint
+			case <-time.After(s.shortDuration()): // a driver may make the goroutine wait until the savepoint ends
 			}
 			return errRolledBack
 		})

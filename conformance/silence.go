@@ -35,11 +35,11 @@ var hungConnectionCases = []testCase{
 	},
 }
 
-// hungConnectionLease is a lease with which the engine detects a hanging connection after a second.
+// hungConnectionLease is short enough that the engine detects a hung connection after a second.
 const hungConnectionLease = 3 * time.Second
 
-// remoteOperation returns an operation on a handle behind a network whose connections can be made to hang. The client has a
-// few idle connections.
+// remoteOperation returns an operation that reaches the store through a network whose connections can be made
+// to hang. Its client starts with a few idle connections.
 func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, Network) {
 	d, network := s.h.Remote(s, s.d)
 	op := s.newOperation(d, g, opts...)
@@ -47,7 +47,7 @@ func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) 
 		network.Deliver()
 		ctx, cancel := context.WithTimeout(context.Background(), longDuration)
 		defer cancel()
-		_ = op.Drain(ctx) // a case that has failed may leave work behind
+		_ = op.Drain(ctx) // a failed case may leave work behind
 	})
 
 	s.runConcurrently(4, func(int) {
@@ -60,7 +60,7 @@ func (s *suite) remoteOperation(g idem.Guarantee, opts ...idem.OperationOption) 
 	return op, network
 }
 
-// callUntilItSucceeds repeats a call as a client would.
+// callUntilItSucceeds retries a call as a client would.
 func (s *suite) callUntilItSucceeds(op *idem.Operation, fn func(context.Context) (string, error)) {
 	ctx, cancel := context.WithTimeout(contextWithHandle(s.ctx, op.Driver()), longDuration)
 	defer cancel()
@@ -77,7 +77,7 @@ func (s *suite) callUntilItSucceeds(op *idem.Operation, fn func(context.Context)
 	}
 }
 
-// drain waits for what the operation does in the background.
+// drain waits for the operation's background work to finish.
 func (s *suite) drain(op *idem.Operation) {
 	ctx, cancel := context.WithTimeout(s.ctx, longDuration)
 	defer cancel()

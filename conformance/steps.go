@@ -39,10 +39,10 @@ var stepCases = []testCase{
 
 const severalWeeks = 1000 * time.Hour
 
-// manySteps is more than the first page of a query has in many stores.
+// manySteps is more than many stores return in a query's first page.
 const manySteps = 110
 
-// finishStep stores a step with a short retention, and returns the claim of the step.
+// finishStep stores a step with a short retention and returns the step's claim.
 func (s *suite) finishStep(of driver.Key, generation int64, name string) driver.ClaimParams {
 	return s.finishStepWithRetention(of, generation, name, s.shortDuration())
 }
@@ -75,13 +75,14 @@ func (s *suite) finishSteps(of driver.Key, generation int64, n int, result []byt
 	}
 }
 
-// promptStepSweep finishes a step of an earlier generation of the key, as an owner that lost its claim long ago would. A store
-// that doesn't rely on Purge may look for old steps only when it stores a new one, and only near that one.
+// promptStepSweep finishes a step from the key's previous generation, as an owner that lost its claim long ago
+// would. A store that doesn't rely on Purge may look for old steps only when it stores a new one, and only near
+// that one.
 func (s *suite) promptStepSweep(of driver.Key, generation int64) {
 	s.finishStep(of, generation-1, "late")
 }
 
-// withKeepSteps returns p with the key id and with KeepSteps, as the engine sends a claim to a StepKeeper.
+// withKeepSteps returns p for the given key ID with KeepSteps set, as the engine would send it to a StepKeeper.
 func withKeepSteps(p driver.ClaimParams, id string) driver.ClaimParams {
 	p.Key = key(id)
 	p.KeepSteps = true

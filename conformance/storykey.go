@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// storyKey is the key on which a story is played with one duration. It remembers what the story wrote.
+// storyKey is the key for playing one story with one duration. It remembers what the story wrote.
 type storyKey struct {
 	story          story
 	span           time.Duration
@@ -23,8 +23,8 @@ type storyKey struct {
 	outcome []byte
 	steps   []driver.ClaimParams
 
-	beganAt     time.Duration // the value of elapsed when the first part of the story began
-	writtenAt   time.Duration // the value of elapsed when the second part of the story began
+	beganAt     time.Duration // elapsed() when the story's first part started
+	writtenAt   time.Duration // elapsed() when the story's second part started
 	checkpoints []checkpoint
 }
 
@@ -36,7 +36,7 @@ func (k *storyKey) String() string {
 	return fmt.Sprintf("%s (%v)", k.story.name, k.span)
 }
 
-// play calls f, and logs the name of the story if f aborts the case.
+// play calls f, and logs the story's name if f aborts the case.
 func (k *storyKey) play(f func()) {
 	returned := false
 	defer func() {
@@ -51,12 +51,12 @@ func (k *storyKey) play(f func()) {
 // finite returns d, or a century in place of RetainForever.
 func finite(d time.Duration) time.Duration { return min(d, century) }
 
-// plus adds two durations, of which one may be RetainForever.
+// plus adds two durations without overflowing if one is RetainForever.
 func plus(a, b time.Duration) time.Duration { return finite(a) + finite(b) }
 
 func (k *storyKey) input() []byte { return []byte("input of " + k.key.ID) }
 
-// forKey returns p as a claim of the story's request.
+// forKey returns p with the story's key and fingerprint.
 func (k *storyKey) forKey(p driver.ClaimParams) driver.ClaimParams {
 	p.Key = k.key
 	p.Fingerprint = fingerprint("story")
@@ -164,7 +164,8 @@ func (k *storyKey) transact(ctx context.Context, retention, tombstone time.Durat
 	k.won = res.Claim
 }
 
-// sendCallsWithoutEffect sends calls of other callers, which the driver has to refuse. All their durations are short.
+// sendCallsWithoutEffect sends calls from other callers, which the driver has to refuse. All their durations
+// are short.
 func (k *storyKey) sendCallsWithoutEffect() {
 	stranger := k.briefClaim()
 	stranger.Fingerprint = fingerprint("another request")
@@ -181,7 +182,7 @@ func (k *storyKey) sendCallsWithoutEffect() {
 	}
 }
 
-// expectFor says that check has to succeed until d after the write.
+// expectFor adds a checkpoint, requiring check to keep passing until d after the write.
 func (k *storyKey) expectFor(d time.Duration, check func() error) {
 	k.checkpoints = append(k.checkpoints, checkpoint{key: k, until: k.writtenAt + min(d, horizon), check: check})
 }
@@ -201,7 +202,7 @@ func (k *storyKey) retry(want driver.Decision) (driver.ClaimResult, error) {
 	return res, nil
 }
 
-// claimAgain uses a transaction if the driver declares only ExactlyOnce.
+// claimAgain claims the key through the reader, using a transaction if the driver declares only ExactlyOnce.
 func (k *storyKey) claimAgain() driver.ClaimResult {
 	if declaresLeases.isMet(k.reader) {
 		p := k.briefClaim()
@@ -235,7 +236,8 @@ func (k *storyKey) hasOutcome() error {
 	return err
 }
 
-// continuesGeneration claims the key, so it has to be the last check of a story.
+// continuesGeneration checks that a retry is granted the key in the same generation. Since it claims the key,
+// it has to be a story's last check.
 func (k *storyKey) continuesGeneration() error {
 	res, err := k.retry(driver.DecisionClaimed)
 	if err == nil && len(k.steps) > 0 && !res.StepsKept {

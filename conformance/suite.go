@@ -29,16 +29,17 @@ type suite struct {
 	caps        driver.Capabilities
 	ctx         context.Context
 	startedAt   time.Time
-	clockOffset time.Duration // how far Advance has moved the clock ahead of the real time
-	advanceTook time.Duration // the real time in Advance that was subtracted from clockOffset
+	clockOffset time.Duration // how far Advance moved the clock ahead of real time
+	advanceTook time.Duration // real time spent in Advance that was subtracted from clockOffset
 
 	advanceJumps    bool // Advance returned early at least once, so if it takes long, it stalled
 	wantsAnotherTry bool
 
-	// tieBreak separates events that a case would otherwise start at the same moment. It is 0 except in the suite's self-test, where
-	// a nanosecond fixes their order, because the clock of a bubble moves only when all goroutines are blocked.
+	// tieBreak separates events that a case would otherwise start at the same moment. It's 0 except in the
+	// suite's self-test. There, a nanosecond is enough to fix their order, because a bubble's clock moves only
+	// when all goroutines are blocked.
 	tieBreak time.Duration
-	races    int // counts the calls of runConcurrently, which breaks ties in alternating order
+	races    int // calls to runConcurrently, which breaks ties in alternating order
 
 	slowestCallNanos *atomic.Int64 // how long the slowest call took
 }
@@ -54,7 +55,7 @@ func newSuite(r *recorder, h Harness) *suite {
 	}
 }
 
-// openPeer returns another handle on the same data.
+// openPeer returns another handle to the same data.
 func (s *suite) openPeer() driver.Driver {
 	if s.h.Peer == nil {
 		return s.d
@@ -62,7 +63,7 @@ func (s *suite) openPeer() driver.Driver {
 	return s.h.Peer(s, s.d)
 }
 
-// openHandles returns n handles on the same data.
+// openHandles returns n handles to the same data.
 func (s *suite) openHandles(n int) []driver.Driver {
 	list := []driver.Driver{s.d}
 	for len(list) < n {
@@ -71,7 +72,7 @@ func (s *suite) openHandles(n int) []driver.Driver {
 	return list
 }
 
-// elapsed returns the time since the case began, including the time by which Advance has moved the clock.
+// elapsed returns the time since the case started, including any time that Advance skipped.
 func (s *suite) elapsed() time.Duration { return time.Since(s.startedAt) + s.clockOffset }
 
 // elapsedAtMost is like elapsed, but allows for a store's clock that kept running while Advance moved it.
@@ -87,7 +88,7 @@ func (s *suite) advance(d time.Duration) {
 	took := min(d, time.Since(before))
 	s.clockOffset += d - took
 	s.advanceJumps = s.advanceJumps || took < d
-	if slept := !s.advanceJumps && d >= longDuration; !slept { // an Advance that sleeps has moved the clock only once
+	if slept := !s.advanceJumps && d >= longDuration; !slept { // an Advance that sleeps moves the clock only once
 		s.advanceTook += took
 	}
 }
@@ -97,15 +98,15 @@ func (s *suite) shortDuration() time.Duration {
 	return max(100*time.Millisecond, 20*s.caps.ClockPrecision, 2*s.maxLeaseSkew())
 }
 
-// maxLeaseSkew returns by how much the end of a lease may be late, if the driver uses the clocks of the application.
+// maxLeaseSkew returns how late a lease may end if the driver relies on the application's clocks.
 func (s *suite) maxLeaseSkew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
-// waitForExpiry waits until a lease or retention of length d that has already begun is certain to have ended.
+// waitForExpiry waits until a lease or retention of length d, which must have started already, is certain to be over.
 func (s *suite) waitForExpiry(d time.Duration) {
 	s.advance(d + 2*s.caps.ClockPrecision + s.maxLeaseSkew() + time.Millisecond)
 }
 
-// runConcurrently runs f n times at the same time, and waits for all of them.
+// runConcurrently makes n concurrent calls to f and waits for all of them.
 func (s *suite) runConcurrently(n int, f func(i int)) {
 	race := s.races
 	s.races++
@@ -124,8 +125,9 @@ func (s *suite) runConcurrently(n int, f func(i int)) {
 	wg.Wait()
 }
 
-// runStaggered is like runConcurrently, but changes the order of the calls from round to round. In the first two rounds,
-// all calls begin at the same time. Later, they begin one after the other, in both orders and with growing pauses.
+// runStaggered is like runConcurrently, but varies the order of the calls from round to round. In the first two
+// rounds, they all start at the same time. After that, they start one after another, alternating direction and
+// with growing pauses.
 func (s *suite) runStaggered(round, n int, f func(i int)) {
 	s.runConcurrently(n, func(i int) {
 		time.Sleep(time.Duration(placeInRound(round, i, n)*(round/2)) * 10 * time.Microsecond)
@@ -133,7 +135,7 @@ func (s *suite) runStaggered(round, n int, f func(i int)) {
 	})
 }
 
-// placeInRound returns the place of caller i among n, whose order is reversed in every other round.
+// placeInRound returns caller i's position among n callers, reversing the order in every other round.
 func placeInRound(round, i, n int) int {
 	if round%2 == 1 {
 		return n - 1 - i
@@ -141,7 +143,7 @@ func placeInRound(round, i, n int) int {
 	return i
 }
 
-// inKeyOrder iterates over a table in the same order in every run, so that a failure can be repeated.
+// inKeyOrder iterates over a map in the same order on every run, so that failures are reproducible.
 func inKeyOrder[K cmp.Ordered, V any](table map[K]V) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		for _, k := range slices.Sorted(maps.Keys(table)) {
@@ -159,7 +161,7 @@ func newToken() (t driver.Token) {
 
 func key(id string) driver.Key { return driver.Key{Scope: "conformance", ID: id} }
 
-// atLeastOnceClaim returns the parameters for a claim of an AtLeastOnce operation, with a new token.
+// atLeastOnceClaim returns an AtLeastOnce claim with a new token.
 func atLeastOnceClaim(ttl time.Duration) driver.ClaimParams {
 	return driver.ClaimParams{
 		Key: key("key"), Token: newToken(), Lease: ttl, OnLapse: driver.TakeOver,
@@ -167,14 +169,14 @@ func atLeastOnceClaim(ttl time.Duration) driver.ClaimParams {
 	}
 }
 
-// atMostOnceClaim returns the parameters for a claim of an AtMostOnce operation, with a new token.
+// atMostOnceClaim returns an AtMostOnce claim with a new token.
 func atMostOnceClaim(ttl time.Duration) driver.ClaimParams {
 	p := atLeastOnceClaim(ttl)
 	p.OnLapse, p.Guarantee, p.Retention = driver.Uncertain, driver.AtMostOnce, driver.RetainForever
 	return p
 }
 
-// claimParams returns the parameters for a claim with a long lease, under a guarantee that the driver declares.
+// claimParams returns a claim with a long lease, under a guarantee that the driver declares.
 func (s *suite) claimParams() driver.ClaimParams {
 	if s.caps.Guarantees.Has(driver.AtLeastOnce) {
 		return atLeastOnceClaim(longDuration)
@@ -225,7 +227,6 @@ func completeParams(p driver.ClaimParams) driver.CompleteParams {
 	}
 }
 
-// uncertainCompleteParams returns the parameters for a completion to StateUncertain.
 func uncertainCompleteParams(p driver.ClaimParams) driver.CompleteParams {
 	c := completeParams(p)
 	c.To, c.Outcome, c.Retention = driver.StateUncertain, nil, driver.RetainForever
@@ -265,7 +266,7 @@ func (s *suite) renew(p driver.ClaimParams, d time.Duration) driver.RenewResult 
 	return res
 }
 
-// newID returns a new ID for an effect. Effects of different cases may be in the same table.
+// newID returns a unique effect ID, since different cases may write their effects to the same table.
 func newID() string {
 	t := newToken()
 	return hex.EncodeToString(t[:8])

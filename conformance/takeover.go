@@ -74,8 +74,9 @@ func lapsedLeaseIsTakenOver(s *suite) {
 	}
 }
 
-// wantResentTakeover sends a claim that took over its key again, as after a lost reply. The engine then sees only the second
-// result. TookOver isn't checked, because drivers that follow the example in early releases don't repeat it, and they must keep passing.
+// wantResentTakeover resends a claim that took over its key, as the engine would after a lost reply, when it
+// sees only the second result. TookOver isn't checked, because drivers that follow the example in early
+// releases don't repeat it, and they must keep passing.
 func (s *suite) wantResentTakeover(p driver.ClaimParams, first driver.ClaimResult) {
 	res := s.wantGranted(p)
 	if res.Fence != first.Fence || res.Generation != first.Generation || res.Attempt != first.Attempt {
@@ -84,7 +85,7 @@ func (s *suite) wantResentTakeover(p driver.ClaimParams, first driver.ClaimResul
 	}
 }
 
-// makeTakenOverKey returns two claims of one key: old, whose lease has expired, and now, which took over the key.
+// makeTakenOverKey returns two claims on one key: old, whose lease expired, and now, which took the key over.
 func (s *suite) makeTakenOverKey() (old, now driver.ClaimParams) {
 	old = atLeastOnceClaim(time.Millisecond)
 	s.wantGranted(old)

@@ -24,13 +24,13 @@ const (
 
 	// storyPause separates the two parts of a story. It ends a lease of longDuration, and is well below FenceMemory.
 	storyPause = 4 * time.Minute
-	// formerLife is the retention in the first part of a story. It ends before any of lifeSpans does, so a write that keeps
-	// the former deletion time loses its record.
+	// formerLife is the retention in a story's first part. It's shorter than any of lifeSpans, so a write that
+	// keeps the earlier deletion time loses its record.
 	formerLife = 25 * time.Minute
 
 	minutesLong = 47*time.Minute + 53*time.Second        // more than 2^31 µs
 	monthsLong  = 61*day + 11*time.Hour + 29*time.Minute // more than 2^32 ms
-	yearsLong   = 27*year + 5*time.Hour + 23*time.Minute // more than the longest TTL of some stores
+	yearsLong   = 27*year + 5*time.Hour + 23*time.Minute // more than some stores' longest TTL
 )
 
 // lifeSpans are the durations that a story is played with. They aren't round, so that rounding down shows.
@@ -39,17 +39,17 @@ var lifeSpans = []time.Duration{minutesLong, monthsLong, yearsLong, driver.Retai
 // story is a sequence of calls for one key.
 type story struct {
 	name  string
-	needs needs           // in addition to those of the case; the story is left out if one isn't met
-	spans []time.Duration // nil: lifeSpans
+	needs needs           // in addition to the case's; the story is skipped if one isn't met
+	spans []time.Duration // defaults to lifeSpans
 
 	before func(k *storyKey)                  // runs storyPause before write; may be nil
 	write  func(k *storyKey, d time.Duration) // makes the record last for d, and calls expectFor
 }
 
-// checkpoint is something that has to be true of a key until a certain time.
+// checkpoint is a condition that a key has to meet until a certain time.
 type checkpoint struct {
 	key   *storyKey
-	until time.Duration // a value of elapsed
+	until time.Duration // on the suite.elapsed clock
 	check func() error
 }
 
@@ -108,7 +108,7 @@ func (s *suite) onHandle(d driver.Driver) *suite {
 func (s *suite) visitCheckpoints(checkpoints []checkpoint) {
 	slices.SortStableFunc(checkpoints, func(a, b checkpoint) int { return cmp.Compare(a.until, b.until) })
 
-	margin := 15 * time.Second << min(max(s.try-1, 0), 4) // the time for the requests, which grows if a try was too slow
+	margin := 15 * time.Second << min(max(s.try-1, 0), 4) // time for the requests, which grows after a slow attempt
 	for _, c := range checkpoints {
 		until := c.until - s.caps.MaxClockSkew
 		if left := until - s.elapsedAtMost(); left > 2*margin {

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// nonBlockingCallLimit is the time limit for a call that must not wait for a lock. Even a slow server answers sooner, and the default
-// lock timeouts of all databases are longer.
+// nonBlockingCallLimit is the time limit for a call that must not wait for a lock. Even a slow server responds
+// sooner, and every database's default lock timeout is longer.
 const nonBlockingCallLimit = 2 * time.Second
 
 // wantNoLockWait checks that call does not wait for a lock. It tries several times, because a call can also be slow on
@@ -26,7 +26,8 @@ func (s *suite) wantNoLockWait(what string, call func()) {
 	s.Errorf("%s took %v; it must not wait for a lock", what, took)
 }
 
-// hangTimeout returns the time limit for a call that could wait for ever. In a synctest bubble, a short limit is enough.
+// hangTimeout returns the time limit for a call that could block forever. In a synctest bubble, a short limit
+// is enough.
 func (s *suite) hangTimeout() time.Duration {
 	if s.h.Bubble {
 		return 2 * nonBlockingCallLimit
@@ -34,7 +35,7 @@ func (s *suite) hangTimeout() time.Duration {
 	return longDuration
 }
 
-// exactlyOnceClaim returns the parameters for a claim of an ExactlyOnce operation, with a new token.
+// exactlyOnceClaim returns an ExactlyOnce claim with a new token.
 func exactlyOnceClaim(id string) driver.ClaimParams {
 	p := atLeastOnceClaim(longDuration)
 	p.Key = key(id)
@@ -83,7 +84,7 @@ func (s *suite) wantEffects(id string, n int) {
 	}
 }
 
-// wantCommit checks that another transaction of the key runs and commits.
+// wantCommit checks that another transaction for the key runs and commits.
 func (s *suite) wantCommit(p driver.ClaimParams, id string) driver.ClaimResult {
 	p = withNewToken(p)
 	res := s.transact(p, s.effectFunc(p, id))
@@ -124,12 +125,12 @@ func (s *suite) whileTransactionOpen(p driver.ClaimParams, id string, f func()) 
 	}
 }
 
-// isTransient reports whether a transaction may succeed if it is repeated.
+// isTransient reports whether a transaction may succeed if it's retried.
 func isTransient(err error) bool {
 	return errors.Is(err, driver.ErrBusy) || errors.Is(err, driver.ErrConflict) || errors.Is(err, driver.ErrUnknown)
 }
 
-// transactUntilFinal repeats the transaction while the key is in flight or the error is transient.
+// transactUntilFinal retries the transaction while the key is in flight or the error is transient.
 func (s *suite) transactUntilFinal(d driver.Driver, p driver.ClaimParams, fn driver.TransactFunc) driver.TransactResult {
 	for began := time.Now(); ; {
 		res, err := s.transactOn(d, s.ctx, p, fn)

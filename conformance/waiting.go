@@ -30,7 +30,7 @@ func leaseStartsAfterLockWait(s *suite) {
 	p := atLeastOnceClaim(longDuration)
 	p.Key = key(id)
 	entered, ended := make(chan struct{}), make(chan struct{})
-	var over time.Duration // the earliest time at which the key was free
+	var over time.Duration // the earliest that the key could have been free
 	go func() {
 		defer close(ended)
 		defer s.recoverPanic()

@@ -13,10 +13,10 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// crashPointEnvVar is the environment variable with the number of the point at which a child process is killed.
+// crashPointEnvVar is the environment variable that tells a child process which point to crash at.
 const crashPointEnvVar = "IDEM_FAULTS_CRASH_AT"
 
-// crashPointsFD is the file descriptor to which a child process writes the names of the points that it reaches.
+// crashPointsFD is the file descriptor where a child process writes the name of each point it reaches.
 const crashPointsFD = 3
 
 // Crasher counts the points that a child process reaches and kills the process at one of them. A

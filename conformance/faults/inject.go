@@ -74,7 +74,6 @@ func (d *faultInjectingDriver) nextFault(method string) CallFault {
 	return d.faultFor(Call{Method: method, N: n})
 }
 
-// callWithFault runs call with the fault f injected.
 func callWithFault[R any](ctx context.Context, f CallFault, call func() (R, error)) (R, error) {
 	var none R
 	if f.Delay > 0 {

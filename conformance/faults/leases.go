@@ -15,13 +15,13 @@ import (
 // until another claim takes it over.
 func WithLapsedLeases(d driver.Driver) driver.Driver { return &lapsedLeaseDriver{d} }
 
-// lapsedLeaseDriver is the driver that WithLapsedLeases returns. Through its method Unwrap, [driver.As] finds the optional
-// interfaces of the wrapped driver.
+// lapsedLeaseDriver is the driver that WithLapsedLeases returns. Its Unwrap method lets [driver.As] find the
+// wrapped driver's optional interfaces.
 type lapsedLeaseDriver struct{ driver.Driver }
 
 func (d *lapsedLeaseDriver) Unwrap() driver.Driver { return d.Driver }
 
-// shortestLease is the shortest lease. Every driver rounds it up to the precision of its clock.
+// shortestLease is the smallest lease that a claim can ask for. Every driver rounds it up to its clock precision.
 const shortestLease = time.Nanosecond
 
 func (d *lapsedLeaseDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {

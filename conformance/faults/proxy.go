@@ -10,7 +10,7 @@ import (
 // Direction is the direction of a message.
 type Direction uint8
 
-// The directions of messages.
+// A message travels in one of these directions.
 const (
 	ToServer Direction = 1
 	ToClient Direction = 2
@@ -55,10 +55,10 @@ type Proxy struct {
 	deliverCalled    chan struct{}      // closed and replaced by Deliver
 }
 
-// connPair is a connection of a client and the matching connection to the server.
+// connPair is a client's connection to the proxy and the proxy's matching connection to the server.
 type connPair struct {
 	client, server                net.Conn
-	serverSentLast, faultInjected bool               // serverSentLast and stopped are protected by Proxy.mu
+	serverSentLast, faultInjected bool               // protected by Proxy.mu
 	silenced                      silencedDirections // protected by Proxy.mu
 	closeOnce                     sync.Once
 	closed                        chan struct{}
@@ -150,7 +150,7 @@ func (p *Proxy) serve(client net.Conn) {
 	p.mu.Unlock()
 }
 
-// forward forwards the messages of one side, until one of the connections ends.
+// forward relays one side's messages until either connection closes.
 func (p *Proxy) forward(l *connPair, d Direction, from io.Reader, to io.Writer) {
 	defer l.close()
 	buffer := make([]byte, 1<<16)

@@ -1,6 +1,6 @@
 package faults
 
-// silencedDirections says in which directions data is held back.
+// silencedDirections records the directions in which data is withheld.
 type silencedDirections [ToClient + 1]bool
 
 func (s *silencedDirections) add(directions []Direction) {
@@ -42,7 +42,7 @@ func (p *Proxy) Deliver() {
 	p.deliverCalled = make(chan struct{})
 }
 
-// waitWhileSilenced waits while the connections of l hang in the direction d. It returns false if they are cut first.
+// waitWhileSilenced blocks while l is silenced in direction d. It returns false if l is cut first.
 func (p *Proxy) waitWhileSilenced(l *connPair, d Direction) bool {
 	for {
 		p.mu.Lock()

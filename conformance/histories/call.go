@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// method is the method that a call uses.
+// method identifies the driver method that a call uses.
 type method string
 
 const (
@@ -22,11 +22,11 @@ const (
 // unboundedTime is the end time of a call whose result is unknown.
 const unboundedTime = time.Duration(math.MaxInt64)
 
-// call is one call of the driver. Its times are measured from the beginning of the history, with the monotonic clock.
+// call is one call to the driver. Its times are measured from the start of the history, on the monotonic clock.
 type call struct {
 	client, handleIndex int
 	method              method
-	token               byte // names one of the history's tokens; 0: none
+	token               byte // the token's name in the history, or 0 for none
 	lease               time.Duration
 	onLapse             driver.OnLapse
 	fingerprint         string
@@ -35,14 +35,13 @@ type call struct {
 	start, end time.Duration
 }
 
-// callResult is the result of a call.
 type callResult struct {
 	err   error // any error except ErrLost
 	lost  bool  // the call returned ErrLost
 	claim driver.ClaimResult
 
 	alreadyCompleted bool
-	leaseLeft        time.Duration // what is left of a renewed lease
+	leaseLeft        time.Duration // the time left on a renewed lease
 }
 
 // effectIsUnknown reports whether the call failed in a way that leaves its effect unknown.
@@ -65,7 +64,7 @@ func (c call) String() string {
 	return text
 }
 
-// describe describes the answer to a call. It subtracts base from fences, so that they are short.
+// describe formats the result for a timeline. It subtracts base from fences to keep them short.
 func (r callResult) describe(m method, base int64) string {
 	switch {
 	case r.err != nil:

@@ -16,7 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// These are flags of go test.
+// You can pass these flags to go test.
 var (
 	countFlag = flag.Int("histories.count", 0, "number of histories to check, or 0 for the number set in the test")
 	seedFlag  = flag.Uint64("histories.seed", 0, "`seed` of the first history, or 0 for a random one")
@@ -37,8 +37,8 @@ type Options struct {
 	Parallel  int // how many histories run concurrently (default [DefaultParallel])
 }
 
-// The search ends after maxFailuresShown histories that break a rule or take too long to check. Several histories run at the
-// same time, so a few more may be printed.
+// maxFailuresShown is how many histories can break a rule or time out before the search stops. Since several
+// run at the same time, a few more may be printed.
 const maxFailuresShown = 3
 
 // Check runs random histories against a driver and fails the test if any of them violates a rule of
@@ -59,7 +59,7 @@ func Check(t *testing.T, h conformance.Harness, o Options) {
 	t.Run("at once", func(t *testing.T) { checkConcurrent(t, handles, o) })
 }
 
-// searchStats contains the results of all histories.
+// searchStats accumulates the results across all histories.
 type searchStats struct {
 	mu                                            sync.Mutex
 	histories, calls, unansweredCalls             int
@@ -90,15 +90,15 @@ func (n *searchStats) summary(seed uint64) string {
 		"%d histories that break a rule", n.histories, seed, n.calls, n.unansweredCalls, n.takeovers, n.errLostCalls, n.violations)
 }
 
-// searchConfig says which histories to check.
+// searchConfig specifies which histories to check.
 type searchConfig struct {
-	seed            uint64 // the seed of the first history
+	seed            uint64 // the first history's seed
 	count, parallel int
-	maxFailures     int    // the search ends after this many histories that break a rule
-	htmlDir         string // the folder for drawings; empty: none
+	maxFailures     int    // stop after this many histories break a rule
+	htmlDir         string // the directory for diagrams, or empty for none
 }
 
-// checkHistories checks s.count histories. It stops early once s.maxFailures of them have broken a rule or timed out.
+// checkHistories checks s.count histories. It stops early once s.maxFailures of them break a rule or time out.
 func (s searchConfig) checkHistories(t testing.TB, handles []driver.Driver) *searchStats {
 	t.Helper()
 	run := newKeyPrefix()

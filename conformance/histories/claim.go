@@ -6,7 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// claim returns the possible states after a claim. There can be several, because the lease may have expired or not.
+// claim returns the possible states after a claim. There can be several, because the lease may or may not have
+// expired.
 func (m model) claim(s recordState, c call, result callResult) []recordState {
 	switch {
 	case s.status == 0:
@@ -48,7 +49,7 @@ func (m model) claimWithSameToken(s recordState, c call, result callResult) []re
 	return singleStateIf(after, ok && (s.latestLeaseEnd == unboundedTime || r.LeaseLeft <= max(0, s.latestLeaseEnd-c.start)+m.tolerance()))
 }
 
-// claimDuringLease handles a claim of another caller while the lease lasts.
+// claimDuringLease handles another caller's claim while the lease is still valid.
 func (m model) claimDuringLease(s recordState, c call, result callResult) []recordState {
 	if result.effectIsUnknown() || !s.leaseMayBeValid(c) {
 		return nil
@@ -68,7 +69,7 @@ func (m model) claimDuringLease(s recordState, c call, result callResult) []reco
 	return singleStateIf(after, ok)
 }
 
-// claimAfterLease handles a claim that another caller makes after the owner's lease has expired.
+// claimAfterLease handles another caller's claim after the owner's lease expires.
 func (m model) claimAfterLease(s recordState, c call, result callResult) []recordState {
 	s, ok := s.afterLeaseExpiry(c)
 	switch {
@@ -83,8 +84,8 @@ func (m model) claimAfterLease(s recordState, c call, result callResult) []recor
 	return m.claimFreeKey(s, c, result, true)
 }
 
-// claimFreeKey handles a claim of a key that was released, or whose lease has expired. A claim with a different fingerprint
-// does not get the key.
+// claimFreeKey handles a claim on a key that was released or whose lease expired. A claim with a different
+// fingerprint is refused.
 func (m model) claimFreeKey(s recordState, c call, result callResult, tookOver bool) []recordState {
 	switch {
 	case driver.SameFingerprint([]byte(s.fingerprint), []byte(c.fingerprint)):
@@ -96,8 +97,7 @@ func (m model) claimFreeKey(s recordState, c call, result callResult, tookOver b
 	return nil
 }
 
-// grant returns the state after a claim that the driver has to grant. It returns nil if the answer is not a valid
-// grant.
+// grant returns the state after a claim that the driver has to grant, or nil if the result isn't a valid grant.
 func (m model) grant(s recordState, c call, result callResult, tookOver bool) []recordState {
 	end := s.backendLeaseEnd
 	s.earliestLeaseEnd, s.latestLeaseEnd = m.leaseEndBounds(c)
@@ -128,7 +128,8 @@ func (m model) grant(s recordState, c call, result callResult, tookOver bool) []
 	return singleStateIf(after, ok)
 }
 
-// leaseEndMicros returns the end of the lease by the backend's clock, in µs, or 0 if the driver does not return it.
+// leaseEndMicros returns when the lease ends by the backend's clock, in µs, or 0 if the driver doesn't report
+// its time.
 func leaseEndMicros(r driver.ClaimResult) int64 {
 	if r.DecidedAt.IsZero() {
 		return 0

@@ -6,12 +6,13 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// clockReadTolerance is the time that may pass between two readings of the backend's clock in one call, on a busy machine.
+// clockReadTolerance is how much time may pass between two readings of the backend's clock within one call on a
+// busy machine.
 const clockReadTolerance = 5 * time.Millisecond
 
-// model contains the rules of [driver.Driver] for one key whose records do not expire.
+// model implements the [driver.Driver] rules for a single key whose records don't expire.
 type model struct {
-	precision time.Duration // the precision of the backend's clock
+	precision time.Duration // the backend's clock precision
 }
 
 // newModel returns the model of a driver. It treats clocks that differ by up to MaxClockSkew as one clock whose precision
@@ -20,26 +21,26 @@ func newModel(caps driver.Capabilities) model {
 	return model{precision: caps.ClockPrecision + caps.MaxClockSkew}
 }
 
-// recordState is the state of a record, as far as the answers have shown it. It is comparable.
+// recordState is what the driver's responses reveal about a record so far. It's comparable.
 type recordState struct {
-	status  driver.State // zero: there is no record
+	status  driver.State // zero if there's no record
 	token   byte
 	onLapse driver.OnLapse
 	outcome string
 
 	fingerprint    string
-	fence          int64 // 0: not known yet
+	fence          int64 // 0 if not known yet
 	lastKnownFence int64 // the last known fence; later ones are higher
-	generation     int64 // 0: not known yet
+	generation     int64 // 0 if not known yet
 	attempt        int
 
-	now                              time.Duration // the earliest time at which the last call can have taken effect
-	earliestLeaseEnd, latestLeaseEnd time.Duration // the lease ends between these; the latest may be never
-	backendLeaseEnd                  int64         // the end of the lease by the backend's clock, in µs; 0: not known
+	now                              time.Duration // the earliest that the last call could have taken effect
+	earliestLeaseEnd, latestLeaseEnd time.Duration // the lease ends between these; the latest may be unboundedTime
+	backendLeaseEnd                  int64         // when the lease ends by the backend's clock, in µs, or 0 if unknown
 }
 
-// step returns the possible states of the record after a call with this answer. If the rules do not allow the answer,
-// there is no possible state. If the call's result is unknown, there can be several states.
+// step returns the states that the record could be in after a call with this result. There are none if the
+// rules don't allow the result, and there can be several if the call's effect is unknown.
 func (m model) step(s recordState, c call, result callResult) []recordState {
 	s.now = max(s.now, c.start)
 	if s.now > c.end {
@@ -59,7 +60,7 @@ func (m model) step(s recordState, c call, result callResult) []recordState {
 	return next
 }
 
-// stepAll returns the possible states after the call, if the record was in one of the given states.
+// stepAll applies the call to each of the given states and returns every state that could follow.
 func (m model) stepAll(states []recordState, c call, result callResult) (next []recordState) {
 	for _, s := range states {
 		next = append(next, m.step(s, c, result)...)
@@ -67,7 +68,7 @@ func (m model) stepAll(states []recordState, c call, result callResult) (next []
 	return next
 }
 
-// applyOwnerCall handles the calls that only the owner of a claim may make.
+// applyOwnerCall handles the calls that only a claim's owner may make.
 func (m model) applyOwnerCall(s recordState, c call, result callResult) (recordState, bool) {
 	owns := s.token == c.token
 	claimed := owns && s.status == driver.StateClaimed
@@ -99,8 +100,8 @@ func (m model) applyOwnerCall(s recordState, c call, result callResult) (recordS
 	return s, true
 }
 
-// leaseEndBounds returns the earliest and the latest end of the lease that the call sets. The lease begins at some moment
-// during the call, perhaps before other calls see it.
+// leaseEndBounds returns the earliest and latest times at which the call's lease could end. The lease starts at
+// some moment during the call, possibly before other calls can see it.
 func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 	first = c.start + c.lease - 2*m.precision // the clock advances only in steps of m.precision
 	if c.end == unboundedTime {
@@ -109,26 +110,27 @@ func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 	return first, c.end + c.lease + 2*m.precision
 }
 
-// tolerance returns the tolerance for durations that the driver reports.
+// tolerance returns how far off a duration reported by the driver may be.
 func (m model) tolerance() time.Duration { return clockReadTolerance + 2*m.precision }
 
-// afterLeaseExpiry returns the state after the lease has expired, and whether it can have expired before the end of the call.
+// afterLeaseExpiry returns the state once the lease expires, and reports whether it could have expired before
+// the call ended.
 func (s recordState) afterLeaseExpiry(c call) (recordState, bool) {
 	s.now = max(s.now, s.earliestLeaseEnd)
 	return s, s.now <= c.end
 }
 
-// leaseMayBeValid reports whether the lease may still be valid.
+// leaseMayBeValid reports whether the lease could still have been valid when c started.
 func (s recordState) leaseMayBeValid(c call) bool { return c.start < s.latestLeaseEnd }
 
-// mergeClaimResult compares the fields in an answer with those that are known, and returns false if they differ. It also records
-// the previously unknown fields in the returned state.
+// mergeClaimResult checks a claim's result against what's already known about the record, and returns false if
+// they disagree. The returned state includes any fields that the result revealed.
 func (s recordState) mergeClaimResult(r driver.ClaimResult) (recordState, bool) {
 	if r.Fence == 0 || r.Attempt != s.attempt || s.fence == 0 && r.Fence <= s.lastKnownFence {
 		return s, false
 	}
 	if s.attempt == 1 && s.generation == 0 {
-		s.generation = r.Fence // the number of a generation is its first fence
+		s.generation = r.Fence // a generation is numbered after its first fence
 	}
 	if s.fence == 0 {
 		s.fence, s.lastKnownFence = r.Fence, r.Fence

@@ -16,7 +16,7 @@ import (
 const (
 	keyScope        = "histories"
 	recordFormat    = 1
-	recordRetention = time.Hour // the retention of records; no history takes that long
+	recordRetention = time.Hour // longer than any history takes
 	faultRate       = 0.08      // the share of calls with a fault
 )
 
@@ -27,7 +27,7 @@ var injectedFaults = []faults.CallFault{{Before: true}, {After: true}, {After: t
 // fingerprints lists the fingerprints that claims choose from. One is repeated, so that claims often match.
 var fingerprints = []string{"v1: a", "v1: a", "v1: a", "v1: b", "", "v2: a"}
 
-// history contains the calls of one key.
+// history records the calls made for one key.
 type history struct {
 	seed      uint64
 	key       driver.Key
@@ -40,12 +40,11 @@ type history struct {
 	results     []callResult
 }
 
-// newHistory returns a history without calls.
 func newHistory(seed uint64, id string) *history {
 	return &history{seed: seed, key: driver.Key{Scope: keyScope, ID: id}, startedAt: time.Now()}
 }
 
-// client is one process of a history.
+// client is one simulated process in a history.
 type client struct {
 	*history
 
@@ -53,9 +52,9 @@ type client struct {
 	rng           *rand.Rand
 	id            int
 	handleIndex   int
-	token         byte // the token of the latest claim
+	token         byte // the latest claim's token
 	holdsKey      bool // whether the client believes that it owns the key
-	previousToken byte // the token of an earlier claim
+	previousToken byte // an earlier claim's token
 	leases        []time.Duration
 	onLapse       driver.OnLapse
 }
@@ -86,7 +85,7 @@ func (h *history) runRandomClients(ctx context.Context, handles []driver.Driver,
 	wg.Wait()
 }
 
-// step takes one random action: the client crashes, pauses or makes a call.
+// step takes one random action: the client crashes, pauses, or makes a call.
 func (c *client) step(ctx context.Context) {
 	n := c.rng.IntN(100)
 	switch {
@@ -120,7 +119,7 @@ func (c *client) crash() {
 	c.previousToken, c.token, c.holdsKey, c.id = c.token, 0, false, c.newClientID()
 }
 
-// makeCall makes the call, and remembers what the answer says about the key.
+// makeCall makes one call and uses the result to update whether the client believes it holds the key.
 func (c *client) makeCall(ctx context.Context, m method, token byte) {
 	one := call{client: c.id, handleIndex: c.handleIndex, method: m, token: token}
 	switch m {
@@ -141,7 +140,7 @@ func (c *client) makeCall(ctx context.Context, m method, token byte) {
 	}
 	result := c.sendAndRecord(ctx, c.d, one)
 	switch {
-	case result.effectIsUnknown(): // the call may still take effect, so the timeline shows later calls as those of another client
+	case result.effectIsUnknown(): // the call may still take effect, so the timeline attributes later calls to a new client
 		c.id = c.newClientID()
 	case token == c.token && m == methodClaim:
 		c.holdsKey = result.claim.Decision == driver.DecisionClaimed
@@ -150,7 +149,7 @@ func (c *client) makeCall(ctx context.Context, m method, token byte) {
 	}
 }
 
-// sendAndRecord makes a call, and adds it to the history with its answer.
+// sendAndRecord makes a call and adds it to the history along with its result.
 func (h *history) sendAndRecord(ctx context.Context, d driver.Driver, c call) callResult {
 	c.start = time.Since(h.startedAt)
 	result := h.send(ctx, d, c)
@@ -159,7 +158,7 @@ func (h *history) sendAndRecord(ctx context.Context, d driver.Driver, c call) ca
 	case errors.Is(result.err, driver.ErrLost):
 		result = callResult{lost: true}
 	case errors.Is(result.err, driver.ErrConflict), errors.Is(result.err, driver.ErrBusy):
-		return result // the call has certainly changed nothing
+		return result // the call definitely changed nothing
 	case result.err != nil:
 		c.end = unboundedTime
 	}
@@ -199,7 +198,7 @@ func (h *history) send(ctx context.Context, d driver.Driver, c call) (result cal
 	return result
 }
 
-// tokenNames contains the names of the tokens. No program has more steps than there are names.
+// tokenNames supplies a one-letter name for each token. No program has more steps than there are letters.
 const tokenNames = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 func (h *history) newToken() byte {

@@ -13,7 +13,7 @@ import (
 // maxTokens is the number of different tokens in checkSequential.
 const maxTokens = 4
 
-// checkSequential compares the driver with the model after each call of one client.
+// checkSequential has a single client make random calls, and compares the driver with the model after each one.
 func checkSequential(t *testing.T, handles []driver.Driver) {
 	t.Helper()
 	caps := handles[0].Capabilities()

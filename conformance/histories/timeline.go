@@ -9,14 +9,14 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// linearizabilityResult is the result of porcupine's linearizability check of a history.
+// linearizabilityResult is porcupine's verdict on a history.
 type linearizabilityResult struct {
 	result porcupine.CheckResult
 	model  porcupine.Model
 	info   porcupine.LinearizationInfo
 }
 
-// checkTimeout is the time limit for finding an order of the calls of one history.
+// checkTimeout limits the search for a valid order of one history's calls.
 const checkTimeout = time.Minute
 
 // check looks for an order of the calls that the model allows.
@@ -37,7 +37,7 @@ func (h *history) check(m model) linearizabilityResult {
 		DescribeState: func(s any) string { return s.(recordState).String() }, //nolint:forcetypeassert // porcupine returns our values
 	}
 	o := linearizabilityResult{model: nondeterministic.ToModel()}
-	var end time.Duration // the end of all answered calls; one without an answer may take effect later
+	var end time.Duration // when the last call with a response ended; one without may take effect later
 	for _, c := range h.calls {
 		if end = max(end, c.start); c.end != unboundedTime {
 			end = max(end, c.end)
@@ -53,7 +53,7 @@ func (h *history) check(m model) linearizabilityResult {
 	return o
 }
 
-// firstFence returns the first nonzero fence in the history's answers, or 0.
+// firstFence returns the first nonzero fence in the history's results, or 0.
 func (h *history) firstFence() int64 {
 	for _, result := range h.results {
 		if result.claim.Fence != 0 {
@@ -70,8 +70,8 @@ func (s recordState) String() string {
 	return fmt.Sprintf("%v by %c, attempt %d, fence %d", s.status, s.token, s.attempt, s.fence)
 }
 
-// timeline returns the history as text. It lists all calls by their start time, and then the longest sequence of these
-// calls that breaks no rule.
+// timeline formats the history for a failure report. It lists all calls by start time, followed by the longest
+// sequence of them that breaks no rule.
 func (h *history) timeline(o linearizabilityResult) string {
 	type line struct {
 		call

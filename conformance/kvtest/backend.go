@@ -13,12 +13,12 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// backendUnderTest is an empty backend on which a rule is checked. Its methods return an error if the backend fails, or breaks
-// a rule.
+// backendUnderTest is an empty backend to check a rule on. Its methods return an error if the backend fails or
+// breaks a rule.
 type backendUnderTest struct {
 	ctx          context.Context
 	logf         func(format string, args ...any)
-	handles      [2]idemkv.Backend // on the same data
+	handles      [2]idemkv.Backend // both see the same data
 	hasPeer      bool              // the second handle is another client, so the store may have replicas
 	maxValueSize int
 	valueCounter atomic.Int64
@@ -36,7 +36,7 @@ func newBackendUnderTest(t testing.TB, c Config) *backendUnderTest {
 	}
 }
 
-// versionedValue is the value of a key, with its revision. The zero value stands for a missing key.
+// versionedValue is a key's value and revision. The zero value represents a missing key.
 type versionedValue struct {
 	value    []byte
 	revision string
@@ -79,7 +79,7 @@ func describeValue(value []byte) string {
 	return fmt.Sprintf("%.40q (%d bytes)", value, len(value))
 }
 
-// tryPut calls Put, and reports whether it has written.
+// tryPut calls Put and reports whether the value was written.
 func (s *backendUnderTest) tryPut(handle int, key string, value []byte, revision string) (newRevision string, written bool, err error) {
 	newRevision, written, err = s.handles[handle%2].Put(s.ctx, key, value, revision)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *backendUnderTest) tryPut(handle int, key string, value []byte, revision
 	return newRevision, written, nil
 }
 
-// putAndVerify makes a Put that has to succeed, and returns what the key has afterwards.
+// putAndVerify makes a Put that has to succeed, and returns the key's new value and revision.
 func (s *backendUnderTest) putAndVerify(handle int, key string, value []byte, revision string) (versionedValue, error) {
 	newRevision, written, err := s.tryPut(handle, key, value, revision)
 	if err != nil {
@@ -142,7 +142,7 @@ func (s *backendUnderTest) deleteAndVerify(key, revision string) error {
 	return err
 }
 
-// writeVersions creates a key and writes it until it has had n values. It returns those values with their revisions.
+// writeVersions writes n successive values to a new key, and returns them with their revisions.
 func (s *backendUnderTest) writeVersions(key string, n int) (items []versionedValue, err error) {
 	var last versionedValue
 	for i := range n {
@@ -154,7 +154,7 @@ func (s *backendUnderTest) writeVersions(key string, n int) (items []versionedVa
 	return items, nil
 }
 
-// runConcurrently calls f n times at once, and returns the first error.
+// runConcurrently makes n concurrent calls to f and returns the first error.
 func runConcurrently(n int, f func(i int) error) error {
 	errs := make([]error, n)
 	start := make(chan struct{})
@@ -176,7 +176,7 @@ func runConcurrently(n int, f func(i int) error) error {
 	return nil
 }
 
-// scanAll returns the keys of a folder that come after the given one. It continues each scan as the driver does.
+// scanAll returns all of a folder's keys that sort after the given one, paging through them as the driver does.
 func scanAll(ctx context.Context, b idemkv.Backend, folder, after string, limit int) (all []string, err error) {
 	for {
 		keys, err := b.Scan(ctx, folder, after, limit)

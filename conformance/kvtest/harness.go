@@ -14,7 +14,8 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// clockSkew is the difference between the clocks of two handles. It is short, so that leases expire in tests that run in real time.
+// clockSkew is the difference between two handles' clocks. It's short so that leases still expire in tests that
+// run in real time.
 const clockSkew = 5 * time.Millisecond
 
 // Harness returns the harness that [Run] uses to test the driver, which you can pass to
@@ -30,7 +31,7 @@ type harness struct {
 	storesByOwner sync.Map // maps a testing.TB, and each of its drivers, to their *testStore
 }
 
-// testStore is the backend and the clock of one test case.
+// testStore holds one test case's backend and clock.
 type testStore struct {
 	backend     idemkv.Backend
 	clockOffset atomic.Int64 // how far the clocks were moved
@@ -51,7 +52,7 @@ func (h *harness) openPeerDriver(t testing.TB, d driver.Driver) driver.Driver {
 	return h.newDriver(t, p, h.config.openSecondClient(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
 }
 
-// newDriver returns a driver whose clock is ahead of that of the testStore by the given offset.
+// newDriver returns a driver whose clock runs ahead of the testStore's by offset.
 func (h *harness) newDriver(t testing.TB, p *testStore, b idemkv.Backend, offset time.Duration) driver.Driver {
 	t.Helper()
 	gated := &closableBackend{backend: b}
@@ -81,7 +82,7 @@ func (h *harness) advance(t testing.TB, d time.Duration) {
 	h.storeFor(t, t).clockOffset.Add(int64(d))
 }
 
-// contains reports whether the value of any record contains the text. It reads the backend directly, not through the driver.
+// contains reports whether any record's value contains the text. It reads the backend directly, bypassing the driver.
 func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	t.Helper()
 	b := h.storeFor(t, d).backend
@@ -101,7 +102,7 @@ func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	return false
 }
 
-// closableBackend keeps the driver's background sweep of expired records from using a backend after its test has ended.
+// closableBackend keeps the driver's background sweep of expired records from using a backend after its test ends.
 type closableBackend struct {
 	backend idemkv.Backend
 
@@ -111,7 +112,7 @@ type closableBackend struct {
 
 var errTestEnded = errors.New("the test has ended")
 
-// close waits for the running requests, and refuses all later ones.
+// close waits for requests in progress and refuses all later ones.
 func (g *closableBackend) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -66,7 +66,7 @@ func Run(t *testing.T, c Config) {
 	}
 }
 
-// open calls Open, and checks its result.
+// open calls Config.Open and fails the test if it returns nil.
 func (c Config) open(t testing.TB) idemkv.Backend {
 	t.Helper()
 	b := c.Open(t)
@@ -84,7 +84,7 @@ func (c Config) openSecondClient(t testing.TB, b idemkv.Backend) idemkv.Backend 
 	return c.Peer(t, b)
 }
 
-// newStore returns a driver with the options of the configuration, followed by the given ones.
+// newStore returns a driver configured with c.Options followed by opts.
 func (c Config) newStore(t testing.TB, b idemkv.Backend, opts ...idemkv.Option) *idemkv.Store {
 	t.Helper()
 	store, err := idemkv.New(b, append(slices.Clip(c.Options), opts...)...)

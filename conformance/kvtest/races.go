@@ -9,7 +9,7 @@ import (
 const (
 	maxRaceRounds     = 60
 	concurrentWriters = 8
-	maxRaceDuration   = time.Minute // after which no further round begins
+	maxRaceDuration   = time.Minute // no new round starts after this
 )
 
 // raceRounds yields the round numbers of a concurrency test. It stops after maxRaceDuration, so a store that makes conflicting
@@ -27,7 +27,7 @@ func (s *backendUnderTest) raceRounds(yield func(int) bool) {
 	}
 }
 
-// racePuts makes concurrent Puts with the given revision, and returns what the key has afterwards.
+// racePuts makes concurrent Puts with the same revision, checks that exactly one wins, and returns the winning value.
 func (s *backendUnderTest) racePuts(key, revision string) (versionedValue, error) {
 	winners := make([][]byte, concurrentWriters)
 	err := runConcurrently(concurrentWriters, func(i int) error {

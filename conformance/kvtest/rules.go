@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// rule is a rule of idemkv.Backend, and its test.
+// rule pairs one of the idemkv.Backend rules with its test.
 type rule struct {
 	name  string
 	text  string
@@ -69,7 +69,8 @@ func missingKeyIsNoError(s *backendUnderTest) error {
 	return err
 }
 
-// failureIsAnError provokes failures with a context that has ended. A backend that ignores contexts has to return correct results.
+// failureIsAnError uses a canceled context to provoke failures. A backend that ignores contexts has to return
+// correct results instead.
 func failureIsAnError(s *backendUnderTest) error {
 	ended, cancel := context.WithCancel(s.ctx)
 	cancel()

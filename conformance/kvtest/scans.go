@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// expectScan checks that scans from the given key on return the wanted keys, which are sorted.
+// expectScan checks that scanning from after returns exactly the keys in want, which must be sorted.
 func (s *backendUnderTest) expectScan(handle int, folder, after string, limit int, want []string) error {
 	got, err := scanAll(s.ctx, s.handles[handle%2], folder, after, limit)
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *backendUnderTest) expectScan(handle int, folder, after string, limit in
 	return nil
 }
 
-// createKeys creates the keys, a few at a time and not in their order.
+// createKeys creates the keys out of order, a few at a time.
 func (s *backendUnderTest) createKeys(keys []string) error {
 	return runConcurrently(concurrentWriters, func(racer int) error {
 		for i := len(keys) - 1 - racer; i >= 0; i -= concurrentWriters {
@@ -68,10 +68,10 @@ func (s *backendUnderTest) deleteKeys(keys []string) error {
 }
 
 func scanSkipsNothing(s *backendUnderTest) error {
-	const many = 1100 // more than a page of most stores
+	const many = 1100 // more than one page in most stores
 	keys := make([]string, many)
 	for i := range keys {
-		keys[i] = fmt.Sprintf("e/%x", 2*i) // of different lengths, and with gaps
+		keys[i] = fmt.Sprintf("e/%x", 2*i) // varying lengths, with gaps
 	}
 	slices.Sort(keys)
 	if err := s.createKeys(keys); err != nil {
@@ -95,7 +95,8 @@ func scanSkipsNothing(s *backendUnderTest) error {
 		}
 	}
 
-	// A store that leaves a marker for each deleted key can return whole pages of markers, and the scan must go on after them.
+	// A store that leaves a marker for each deleted key can return whole pages of markers, and the scan must
+	// continue past them.
 	deleted, kept := keys[:many-10], keys[many-10:]
 	if err := s.deleteKeys(deleted); err != nil {
 		return err

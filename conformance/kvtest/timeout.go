@@ -10,13 +10,14 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// requestTimeout limits how long one request may take. The test of a rule has no limit, because a slow backend can be correct.
+// requestTimeout limits how long one request may take. A rule's test has no overall limit, because a slow
+// backend can still be correct.
 const requestTimeout = 5 * time.Minute
 
-// errRequestTimeout replaces whatever a backend returns after its time has run out.
+// errRequestTimeout replaces whatever a backend returns after requestTimeout passes.
 var errRequestTimeout = fmt.Errorf("no response within %v: %w", requestTimeout, context.DeadlineExceeded)
 
-// isTimeout reports whether a request has reached our time limit, or that of the backend's client.
+// isTimeout reports whether a request hit either our time limit or the backend client's.
 func isTimeout(err error) bool {
 	timeout, ok := errs.As[interface {
 		error
@@ -25,10 +26,11 @@ func isTimeout(err error) bool {
 	return ok && timeout.Timeout() || errors.Is(err, context.DeadlineExceeded)
 }
 
-// timeLimitedBackend gives each request to a backend a time limit.
+// timeLimitedBackend applies requestTimeout to each request.
 type timeLimitedBackend struct{ backend idemkv.Backend }
 
-// withRequestTimeout returns the context for a request. end takes the error of the request, and returns the one to report.
+// withRequestTimeout returns the context for one request. Pass the request's error to end, which returns the
+// error to report.
 func withRequestTimeout(ctx context.Context) (_ context.Context, end func(error) error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, errRequestTimeout)
 	return ctx, func(err error) error {

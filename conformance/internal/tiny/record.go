@@ -6,7 +6,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// farFuture is a time that the clock does not reach.
+// farFuture is a time that the clock never reaches.
 var farFuture = time.Unix(1<<55, 0)
 
 func addRetention(t time.Time, d time.Duration) time.Time {
@@ -23,7 +23,8 @@ func timeLeft(now, t time.Time) time.Duration {
 	return max(t.Sub(now), 0)
 }
 
-// retentionStart returns the time at which the retention begins: the end of the lease, or the time of the completion or release.
+// retentionStart returns the time that retention counts from. That's the end of the lease for a claimed record,
+// and otherwise the time of its completion or release.
 func (r Record) retentionStart() time.Time {
 	if r.State == driver.StateClaimed {
 		return r.LeaseEnd
@@ -31,7 +32,7 @@ func (r Record) retentionStart() time.Time {
 	return r.EndedAt
 }
 
-// At returns the state of the record at the time now, and the end of that state. State 0 means that the key is free.
+// At returns the record's state at the given time, and when that state ends. State 0 means that the key is free.
 func (r Record) At(now time.Time) (driver.State, time.Time) {
 	state := r.State
 	switch {
@@ -52,7 +53,7 @@ func (r Record) At(now time.Time) (driver.State, time.Time) {
 	return 0, farFuture
 }
 
-// isDeletable reports whether the record may be deleted.
+// isDeletable reports whether Purge may delete the record.
 func (r Record) isDeletable(now time.Time) bool {
 	if _, ok := r.unfinishedSince(now); ok {
 		return false

@@ -6,7 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// withStepRetention returns r with an endless retention if it is a step of a generation that has no outcome.
+// withStepRetention keeps a step from expiring while its call could still run again. If r is a step whose
+// generation has no outcome yet, it returns r with unlimited retention.
 func (s *Store) withStepRetention(r Record) Record {
 	if r.Step == nil {
 		return r

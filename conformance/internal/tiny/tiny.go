@@ -1,6 +1,6 @@
-// Package tiny is a small driver that implements all interfaces of package driver. It keeps its records in a map with
-// a mutex. It shows what a driver has to do. The tests of package conformance add faults to it, so its records are
-// exported. Use drivers/memory in programs: the size of this store is not limited.
+// Package tiny is a small example driver that implements every interface in package driver, keeping its records
+// in a mutex-protected map. Its records are exported so that the conformance package's tests can add faults to
+// it. In real programs, use drivers/memory instead, because this store grows without limit.
 package tiny
 
 import (
@@ -15,7 +15,7 @@ import (
 // Precision is the clock precision that the driver declares.
 const Precision = time.Microsecond
 
-// Record is a record as it is stored.
+// Record is the stored form of a record.
 type Record struct {
 	Token       driver.Token
 	State       driver.State // as last written; At returns the state at a given time
@@ -25,7 +25,7 @@ type Record struct {
 	Generation  int64
 	Attempt     int
 	Format      int
-	Owner       string // the Owner of the claim
+	Owner       string // the claim's Owner
 	Fingerprint []byte
 	Outcome     []byte
 	Input       []byte         // nil once there is an outcome
@@ -34,20 +34,20 @@ type Record struct {
 	StepsKept   bool           // as in [driver.ClaimResult]
 	Resolved    bool           // as in [driver.UnfinishedKey]
 	Step        *driver.StepOf // as in [driver.CompleteParams]
-	Postponed   time.Time      // until when [Store.Unfinished] leaves the key out
+	Postponed   time.Time      // [Store.Unfinished] omits the key until then
 	ClaimedAt   time.Time
 	LeaseEnd    time.Time
 	EndedAt     time.Time // when the record was completed or released
 	Retention   time.Duration
 	Tombstone   time.Duration
-	InTx        bool // an open transaction has changed it
+	InTx        bool // an open transaction changed it
 }
 
 // Store is the driver. Mu protects its other fields.
 type Store struct {
 	Mu          sync.Mutex
 	Records     map[driver.Key]Record
-	Effects     map[string]int // the numbers of committed effects, by ID
+	Effects     map[string]int // committed effects, counted by ID
 	connsBroken chan struct{}  // closed when connections are cut
 
 	// These fields are optional. Change them only before the store is first used.
@@ -147,13 +147,13 @@ var decisionByState = map[driver.State]driver.Decision{
 	driver.StateReleased:  driver.DecisionInFlight, // for a claim with another fingerprint
 }
 
-// canTakeOver reports whether a claim may take over a key that has been free for the given duration.
+// canTakeOver reports whether a claim may take over a key that no one has held for the duration free.
 func (s *Store) canTakeOver(r Record, free time.Duration, p driver.ClaimParams) bool {
 	return driver.SameFingerprint(r.Fingerprint, p.Fingerprint) ||
 		len(r.Input) == 0 && free > driver.FenceMemory && len(s.steps(p.Key, r.Generation)) == 0
 }
 
-// grant stores the claim. before is the previous record of the key.
+// grant stores the claim, replacing before, the key's previous record.
 func (s *Store) grant(now time.Time, p driver.ClaimParams, before Record) driver.ClaimResult {
 	r := Record{
 		Token: p.Token, State: driver.StateClaimed, Guarantee: p.Guarantee, OnLapse: p.OnLapse,
@@ -280,8 +280,7 @@ func (r Record) toReleased(now time.Time, keep time.Duration) Record {
 	}
 }
 
-// withInputOf returns r, a released record, with the input copied from the given record. If there is an input, the record
-// is kept for ever.
+// withInputOf copies the given record's input into r, a released record. A record with an input is kept forever.
 func (r Record) withInputOf(of Record) Record {
 	if len(of.Input) > 0 {
 		r.Input, r.Retention = of.Input, driver.RetainForever

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// tx is a transaction: the records that a rollback restores, and the effects that a commit stores.
+// tx is an open transaction. It tracks the records to restore on rollback and the effects to store on commit.
 type tx struct {
 	store      *Store
 	connBroken <-chan struct{} // closed when the transaction's connection breaks
@@ -22,10 +22,10 @@ type tx struct {
 type undoEntry struct {
 	key     driver.Key
 	record  Record
-	txDepth int // the nesting depth of the Transact call that has changed the record
+	txDepth int // nesting depth of the Transact call that changed the record
 }
 
-// txDepthCtxKey is the context key for the number of calls of Transact that a context is inside of.
+// txDepthCtxKey is the context key for how many Transact calls enclose a context.
 type txDepthCtxKey struct{}
 
 func txDepth(ctx context.Context) int {
@@ -33,12 +33,12 @@ func txDepth(ctx context.Context) int {
 	return depth
 }
 
-// Innermost returns a context whose writes are undone by the rollback of any savepoint that is open.
+// Innermost returns a context whose writes are undone when any open savepoint rolls back.
 func Innermost(ctx context.Context) context.Context {
 	return context.WithValue(ctx, txDepthCtxKey{}, math.MaxInt)
 }
 
-// txFromContext returns the transaction of this store that ctx carries.
+// txFromContext returns the transaction in ctx, and reports whether it belongs to this store.
 func (s *Store) txFromContext(ctx context.Context) (*tx, bool) {
 	t, ok := ctx.Value(driver.TransactionKey{}).(*tx)
 	return t, ok && t.store == s
@@ -82,7 +82,7 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	return res, err
 }
 
-// claimInTx claims the key within the transaction.
+// claimInTx claims the key within the transaction, saving the old record for a rollback.
 func (s *Store) claimInTx(t *tx, depth int, p driver.ClaimParams) (driver.ClaimResult, error) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()
@@ -120,7 +120,7 @@ func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	return res, nil
 }
 
-// completeAndCommit completes the record. If the transaction has not joined an outer one, completeAndCommit also commits.
+// completeAndCommit completes the record, then commits unless the transaction joined an outer one.
 func (s *Store) completeAndCommit(ctx context.Context, t *tx, p driver.CompleteParams, joined bool) (driver.CompleteResult, error) {
 	if err := p.Validate(); err != nil {
 		return driver.CompleteResult{}, err
@@ -174,7 +174,7 @@ func (s *Store) commit(t *tx) {
 	}
 }
 
-// rollback undoes what was done since the savepoint, by the call at this depth and those inside of it.
+// rollback undoes the writes made since the savepoint by the call at this depth and any calls nested in it.
 func (s *Store) rollback(t *tx, savepoint, depth int) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()

@@ -1,3 +1,3 @@
-// Package faulttests contains the tests of package faults. They have their own package because go mod tidy downloads
-// whatever the tests of an imported package need, and these import SQLite.
+// Package faulttests tests package faults. These tests have their own package because go mod tidy downloads
+// whatever an imported package's tests need, and they import SQLite.
 package faulttests
