@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// maxUpdateTries limits how often an update starts again after a conflict. Each conflict means that another writer has succeeded.
+// maxUpdateTries limits how many times an update starts over after a conflict. Each conflict means that another
+// writer succeeded.
 const maxUpdateTries = 20
 
 var (
@@ -23,22 +24,23 @@ var (
 		"and the write may have been applied; try again", maxRecordCreationTime)
 )
 
-// snapshot is a record as it was read or written.
+// snapshot is a record as this process last read or wrote it.
 type snapshot struct {
 	storedRecord
 
 	id       recordID
 	revision string // empty if the key does not exist in the backend
 	nonce    nonce
-	clock    record.Clock // the current time, for the rules of package record
+	clock    record.Clock // the current time, as package record's rules need it
 
-	// unfinishedEntryRevision is the revision of the record's entry in the index of unfinished keys, if this process has written it.
+	// unfinishedEntryRevision is the revision of the record's entry in the unfinished index, if this process
+	// wrote that entry.
 	unfinishedEntryRevision string
 }
 
-// readRecord returns the record with the given ID. If its value cannot be read, the snapshot still has the revision.
+// readRecord fetches and decodes a record. If the value can't be decoded, the snapshot still has its revision.
 func (s *Store) readRecord(ctx context.Context, id recordID) (snapshot, error) {
-	// With a time from after the read, a lease that was renewed in between would seem to have expired.
+	// Read the clock first. With a time from after the read, a lease that was renewed in between would look expired.
 	before := s.now()
 	value, revision, err := s.backend.get(ctx, id.key())
 	if err != nil {
@@ -53,7 +55,7 @@ func (s *Store) readRecord(ctx context.Context, id recordID) (snapshot, error) {
 	return seen, err
 }
 
-// advanceClockTo moves c forward to the time of a record's last write, so that time does not run backwards for the record. It
+// advanceClockTo moves c forward to the record's last write, so that time never runs backward for a record. It
 // follows another process's clock only as far as the skew allows.
 func (s *Store) advanceClockTo(written record.Time, c record.Clock) record.Clock {
 	if written > c.Now {
@@ -62,21 +64,22 @@ func (s *Store) advanceClockTo(written record.Time, c record.Clock) record.Clock
 	return c
 }
 
-// isUnreadable reports whether err means that the backend has answered with a value that this program cannot use.
+// isUnreadable reports whether err means that the backend returned a value that's corrupt or in a newer format.
 func isUnreadable(err error) bool {
 	return errors.Is(err, driver.ErrCorrupt) || errors.Is(err, driver.ErrNewerFormat)
 }
 
-// updatePlan is what a method wants to write to a record, and the answer to return if that succeeds.
+// updatePlan is what a method wants to write to a record, and the result to return if the write succeeds.
 type updatePlan[Answer any] struct {
 	answer Answer
 	next   *storedRecord // what to write; nil leaves the record as it is
 
-	// isCleanup means that the write only moves index entries or erases an outcome. The record is then not put in the claim cache.
+	// isCleanup marks a write that only moves index entries or erases an outcome. Such a write doesn't put the
+	// record in the claim cache.
 	isCleanup bool
 }
 
-// planFromRule converts the result of a rule of package record into an updatePlan.
+// planFromRule turns the result of a rule from package record into an updatePlan.
 func planFromRule[Answer any](seen *snapshot, res record.Result[Answer]) updatePlan[Answer] {
 	d := updatePlan[Answer]{answer: res.Answer}
 	if res.Changed {
@@ -87,8 +90,9 @@ func planFromRule[Answer any](seen *snapshot, res record.Result[Answer]) updateP
 	return d
 }
 
-// updateRecord reads a record, and carries out what decide returns. It begins again if another call has written the record in
-// between. It returns the answer only if the write has succeeded, or if there was nothing to write.
+// updateRecord reads a record and carries out the plan that decide returns, starting over if another call wrote
+// the record in between. It returns the plan's result only if the write succeeded or there was nothing to
+// write.
 func updateRecord[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
 	seen, err := s.readRecord(ctx, id)
 	if err != nil {
@@ -98,9 +102,9 @@ func updateRecord[Answer any](ctx context.Context, s *Store, id recordID, decide
 	return updateFromSnapshot(ctx, s, seen, decide)
 }
 
-// updateClaimedRecord is like [updateRecord], but begins with the copy of the record in the claim cache, which saves a read. If the
-// copy is out of date, the compare-and-swap fails. If decide wants no write, nothing would check the copy, so the record is read
-// from the backend and decide is called again.
+// updateClaimedRecord is like [updateRecord], but saves a read by starting from the copy in the claim cache. If
+// that copy is stale, the compare-and-swap fails. If decide doesn't want a write, though, nothing would detect
+// a stale copy, so it reads the record from the backend and calls decide again.
 func updateClaimedRecord[Answer any](ctx context.Context, s *Store, id recordID, decide func(*snapshot) (updatePlan[Answer], error)) (Answer, error) {
 	claimed, ok := s.claims.take(id)
 	if !ok {
@@ -123,7 +127,7 @@ func updateClaimedRecord[Answer any](ctx context.Context, s *Store, id recordID,
 	return updateFromSnapshot(ctx, s, latest, decide)
 }
 
-// updateFromSnapshot is like [updateRecord], for a record that has just been read.
+// updateFromSnapshot is like [updateRecord], for a record that was just read.
 func updateFromSnapshot[Answer any](
 	ctx context.Context, s *Store, seen snapshot, decide func(*snapshot) (updatePlan[Answer], error),
 ) (Answer, error) {
@@ -156,8 +160,8 @@ func updateFromSnapshot[Answer any](
 	return none, errContended
 }
 
-// writeRecord replaces the record seen with next by compare-and-swap, and updates the indexes. If another call has written the
-// record first, done is false, and latest is the current record.
+// writeRecord replaces seen with next by compare-and-swap, and updates the indexes. If another call wrote the
+// record first, done is false and latest is the current record.
 func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedRecord, isCleanup bool) (latest snapshot, done bool, err error) {
 	next.writtenAt = seen.clock.Now
 	next.isFirstWrite = seen.revision == ""
@@ -176,7 +180,8 @@ func (s *Store) writeRecord(ctx context.Context, seen *snapshot, next storedReco
 			return latest, false, errs.Wrapf(driver.ErrUnknown, "write may have been applied: %w", err)
 		}
 
-		// If the nonces are equal, the write has succeeded: the client has sent it twice, and has reported the second try.
+		// A matching nonce means that the write succeeded after all. The client sent it twice and reported the
+		// second attempt's result.
 		if latest.nonce != written.nonce {
 			s.deleteUnusedEntries(ctx, added, &latest)
 			return latest, false, nil

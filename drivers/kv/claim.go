@@ -45,13 +45,14 @@ func checkFingerprint(fingerprint []byte) error {
 	return nil
 }
 
-// leaseWithSkew returns the lease that other processes see. It is longer than the owner's by the skew, so even the fastest clock
-// does not see it expire while the owner counts on it.
+// leaseWithSkew returns the lease that other processes see. It's longer than the owner's by the skew, so even
+// the fastest clock won't see it expire while the owner still relies on it.
 func (s *Store) leaseWithSkew(lease time.Duration) time.Duration {
 	return min(lease, driver.RetainForever-s.skew) + s.skew
 }
 
-// leaseWithoutSkew undoes [Store.leaseWithSkew]. Given the time left of a stored lease, it returns how much the owner can count on.
+// leaseWithoutSkew undoes [Store.leaseWithSkew]. Given the time left on a stored lease, it returns how much the
+// owner can rely on.
 func (s *Store) leaseWithoutSkew(left time.Duration) time.Duration {
 	return max(left-driver.RoundUp(s.skew, clockUnit), 0)
 }

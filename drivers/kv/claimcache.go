@@ -6,16 +6,18 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// maxCachedClaims limits the memory for claims that this process never ends, for example because it has lost them.
+// maxCachedClaims bounds the memory used by claims that this process never finishes, for example because it
+// lost them.
 const maxCachedClaims = 4096
 
-// claimCache remembers the claimed records that this process has written, so that their owners need not read them.
+// claimCache remembers the claimed records that this process wrote, so that their owners don't have to read
+// them back.
 type claimCache struct {
 	mu      sync.Mutex
 	records map[recordID]snapshot
 }
 
-// update remembers a record that was just written if it is claimed, and forgets it otherwise.
+// update caches a record that was just written if it's claimed, and evicts it otherwise.
 func (c *claimCache) update(written *snapshot) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -37,7 +39,7 @@ func (c *claimCache) update(written *snapshot) {
 	c.records[written.id] = *written
 }
 
-// take returns a record, and forgets it.
+// take removes a record from the cache and returns it.
 func (c *claimCache) take(id recordID) (snapshot, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

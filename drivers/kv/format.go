@@ -10,54 +10,55 @@ import (
 //
 //	version (1 byte), kind (1 byte), nonce (8 bytes), fields, CRC-32C of all that (4 bytes, big-endian)
 //
-// Every later version keeps the first byte and the checksum, so damage can be told from a newer format. A field is a
-// signed varint, or bytes with their length as a signed varint before them. The folder testdata has values of each version.
+// Every future version keeps the first byte and the checksum, so that corruption can be distinguished from a
+// newer format. A field is either a signed varint or a byte string prefixed with its length as a signed varint.
+// The testdata directory has sample values for each version.
 const (
 	formatVersion = 1
 
 	headerSize   = 2 + len(nonce{})
 	checksumSize = 4
 
-	// recordOverhead is more than all fields of a record together, apart from its outcome or input.
+	// recordOverhead exceeds the combined size of all of a record's fields other than its outcome or input.
 	recordOverhead = 4 << 10
 	maxFingerprint = 1 << 10
 )
 
-// The kinds of values.
+// A frame's kind byte has one of these values.
 const (
 	kindRecord         = 'r'
-	kindDeletionMarker = 'm' // stands for a deleted record, and has no fields
-	kindIndexEntry     = 'e' // an index entry or a link; its field is the ID of the record that it belongs to
+	kindDeletionMarker = 'm' // replaces a deleted record, and has no fields
+	kindIndexEntry     = 'e' // an index entry or a link, whose one field is its record's ID
 )
 
-// storedRecord is a record, with what the driver keeps beside it. Its zero value stands for a key without a record.
+// storedRecord is a record plus the driver's own bookkeeping. The zero value represents a key without a record.
 type storedRecord struct {
 	record.Record
 
 	key       driver.Key
 	writtenAt record.Time
 
-	// The keys of the record's index entries. Each is empty if the record needs none.
+	// These are the keys of the record's index entries. Each is empty if the record doesn't need that entry.
 	expiryEntry     string
 	unfinishedEntry string
 
-	isFirstWrite bool     // the write of this value created the key in the backend
-	step         stepLink // set once the record has been completed as a step of another key
+	isFirstWrite bool     // writing this value created the key in the backend
+	step         stepLink // set once the record is completed as another key's step
 }
 
-// stepLink says which key a step belongs to.
+// stepLink identifies the key that a step belongs to.
 type stepLink struct {
 	parent     recordID
 	generation int64
 	name       string
 }
 
-// flagFields returns the boolean fields of a record. The first one is stored in the lowest bit.
+// flagFields returns the record's boolean fields in storage order, starting with the lowest bit.
 func (r *storedRecord) flagFields() []*bool {
 	return []*bool{&r.TookOver, &r.StepsKept, &r.Resolved, &r.HasSteps, &r.Pinned, &r.isFirstWrite}
 }
 
-// encode returns the value of a record, or a marker if there is no record.
+// encode serializes the record, or returns a deletion marker if there's no record.
 func (r *storedRecord) encode(n nonce) []byte {
 	if r.State == record.Free {
 		return newFrameWriter(kindDeletionMarker, n, 0).finish()
@@ -83,8 +84,8 @@ func (r *storedRecord) encode(n nonce) []byte {
 	return w.finish()
 }
 
-// decodeRecord reads the value of the record with the given ID. It returns an error that wraps [driver.ErrCorrupt] or
-// [driver.ErrNewerFormat] if it cannot.
+// decodeRecord parses the value stored for the given ID. If it can't, the error wraps [driver.ErrCorrupt] or
+// [driver.ErrNewerFormat].
 func decodeRecord(id recordID, value []byte) (storedRecord, nonce, error) {
 	in, err := newFrameReader(value)
 	if err != nil {
@@ -139,14 +140,15 @@ func decodeRecord(id recordID, value []byte) (storedRecord, nonce, error) {
 	return r, in.nonce, nil
 }
 
-// encodeEntry returns the value of an index entry or a link.
+// encodeEntry returns the value for an index entry or link that points to the given record.
 func encodeEntry(id recordID) []byte {
 	w := newFrameWriter(kindIndexEntry, newNonce(), idLength+2)
 	w.appendStrings(string(id))
 	return w.finish()
 }
 
-// decodeEntry returns the record that an index entry or a link belongs to. Its errors are those of [decodeRecord].
+// decodeEntry returns the ID of the record that an index entry or link belongs to. It fails in the same ways as
+// [decodeRecord].
 func decodeEntry(value []byte) (recordID, error) {
 	in, err := newFrameReader(value)
 	if err != nil {

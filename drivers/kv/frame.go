@@ -14,7 +14,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // frameWriter builds a value in the frame that format.go describes.
 type frameWriter struct{ value []byte }
 
-// newFrameWriter begins a value whose fields have about the given size.
+// newFrameWriter starts a value, reserving about size bytes for its fields.
 func newFrameWriter(kind byte, n nonce, size int) *frameWriter {
 	value := make([]byte, 0, headerSize+size+checksumSize)
 	value = append(value, formatVersion, kind)
@@ -43,7 +43,7 @@ func (w *frameWriter) finish() []byte {
 	return binary.BigEndian.AppendUint32(w.value, crc32.Checksum(w.value, castagnoli))
 }
 
-// frameReader reads the fields of a value. After a field that cannot be read, [frameReader.isAtEnd] is never true.
+// frameReader reads a value's fields. Once a field fails to parse, [frameReader.isAtEnd] always returns false.
 type frameReader struct {
 	kind   byte
 	nonce  nonce
@@ -51,7 +51,7 @@ type frameReader struct {
 	failed bool
 }
 
-// newFrameReader checks the frame of a value.
+// newFrameReader verifies a value's checksum, version, and header, and returns a reader for its fields.
 func newFrameReader(value []byte) (*frameReader, error) {
 	end := len(value) - checksumSize
 	switch {
@@ -76,7 +76,7 @@ func (r *frameReader) readInt() int64 {
 	return n
 }
 
-// readUint8 reads a number that fits a byte.
+// readUint8 reads a number that must fit in a byte.
 func (r *frameReader) readUint8() uint8 {
 	n := r.readInt()
 	if n < 0 || n > math.MaxUint8 {
@@ -86,7 +86,7 @@ func (r *frameReader) readUint8() uint8 {
 	return uint8(n)
 }
 
-// readBytes returns a part of the value, or nil for an empty field.
+// readBytes returns the next field without copying it, or nil if the field is empty.
 func (r *frameReader) readBytes() []byte {
 	n := r.readInt()
 	if n < 0 || n > int64(len(r.fields)) {

@@ -8,36 +8,38 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Two indexes say when a record needs attention: the expiry index says when to erase or delete it, and the index of unfinished keys
-// says when to resume it. An index entry has its due time in its key, and the ID of the record in its value. The record stores the
-// keys of its entries.
+// Two indexes track when a record needs attention. The expiry index says when to erase or delete it, and the
+// unfinished index says when to resume it. An index entry has its due time in its key and the record's ID in
+// its value, and the record stores the keys of its entries.
 //
-// The invariant is that each entry that a record references exists, and is due no later than the record. An entry may be due too
-// early, or be unreferenced. So an entry is only a hint, and its reader must check the record. A backend cannot write two keys
-// atomically, so two rules keep the invariant:
+// The invariant is that every entry a record references exists and is due no later than the record. An entry
+// may be due too early or be unreferenced, so it's only a hint, and its reader must check the record. Since a
+// backend can't write two keys atomically, two rules maintain the invariant:
 //
-//  1. A writer reads the record, then writes the entries that it lacks, then swaps the record. Each try has new entries. A
-//     crash in between leaves only an entry that no record references.
-//  2. A cleaner ([Store.cleanUpEntry]) reads an entry, then swaps the record for one that does not reference this entry, then
-//     deletes the entry.
+//  1. A writer reads the record, writes any entries that it lacks, and then swaps the record. Each attempt uses
+//     new entries. A crash in between leaves only an entry that no record references.
+//  2. A cleaner ([Store.cleanUpEntry]) reads an entry, swaps the record for one that doesn't reference that
+//     entry, and then deletes the entry.
 //
-// The cleaner swaps the record even if the record references other entries already, because the entry may belong to a writer that
-// is about to swap. That writer has read the record before the entry existed, so the writer's swap now fails.
+// The cleaner swaps the record even if it already references other entries, because the entry may belong to a
+// writer that's about to swap. That writer read the record before the entry existed, so its swap now fails.
 //
-// If there is no record, the cleaner has nothing to swap, and cannot stop a writer that is about to create one. So the cleaner
-// leaves the entry for [orphanEntryGracePeriod]. A claim that takes longer than [maxRecordCreationTime] to create its record is not
-// reported as a success, so its function does not run, and the next writer gives the record new entries. If nobody asks for the key
-// again, [Store.scrubNextKeys] writes those entries.
+// If there's no record, the cleaner has nothing to swap and can't stop a writer that's about to create one, so
+// it leaves the entry alone for [orphanEntryGracePeriod]. A claim that takes longer than
+// [maxRecordCreationTime] to create its record isn't reported as a success, so its function doesn't run, and
+// the next writer gives the record new entries. If the key is never used again, [Store.scrubNextKeys] writes
+// those entries.
 const (
-	// maxRecordCreationTime limits how long a claim may take to create a record. It is also too short for another record of the key to
-	// be created and deleted in between, which takes [driver.FenceMemory]. So a granted claim has a higher fence than all earlier
-	// claims of the key.
+	// maxRecordCreationTime limits how long a claim may take to create a record. It's also too short for
+	// another record to be created and deleted under the same key in the meantime, which takes
+	// [driver.FenceMemory]. As a result, a granted claim has a higher fence than all of the key's earlier
+	// claims.
 	maxRecordCreationTime  = driver.FenceMemory / 2
 	orphanEntryGracePeriod = time.Hour
 )
 
-// mayLackIndexEntries reports whether creating the record may have taken so long that a cleaner has deleted its index entries
-// before the record existed.
+// mayLackIndexEntries reports whether creating the record may have taken so long that a cleaner deleted its
+// index entries before the record existed.
 func (r *storedRecord) mayLackIndexEntries(c record.Clock) bool {
 	return r.isFirstWrite && c.Reached(r.writtenAt.Add(toClockSpan(maxRecordCreationTime)))
 }
@@ -54,13 +56,13 @@ func (r *storedRecord) nextExpiryCheckAt(c record.Clock) record.Time {
 	}
 
 	due := unpinned.DeleteAt(c)
-	if due <= r.writtenAt { // the step is kept beyond its retention, because its parent key can still run again
+	if due <= r.writtenAt { // the step outlived its retention because its parent can still run again
 		return r.writtenAt.Add(toClockSpan(stepRecheckInterval))
 	}
 	return due
 }
 
-// indexEntry is an index entry that this process has written.
+// indexEntry is an index entry that this process wrote.
 type indexEntry struct {
 	key      string
 	revision string // empty if the backend did not return the revision
@@ -78,8 +80,9 @@ func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isC
 	case due == record.Never:
 		next.expiryEntry = ""
 	case entryDueTime(next.expiryEntry) > due:
-		// A claim does not know the retention of its outcome. An index entry that is due at once is early enough for any retention, so
-		// the completion need not write another entry. The next sweep moves the entry to the right time.
+		// A claim doesn't know its outcome's retention. An entry that's due immediately is early enough for any
+		// retention, which saves the completion from writing another one. The next sweep moves the entry to the
+		// right time.
 		if next.State == driver.StateClaimed && !isCleanup {
 			due = min(due, c.Now)
 		}
@@ -108,7 +111,7 @@ func (s *Store) writeIndexEntries(ctx context.Context, seen, next *snapshot, isC
 	return added, nil
 }
 
-// addEntry writes a new entry.
+// addEntry writes a new index entry for the record, due at the given time.
 func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id recordID) (indexEntry, error) {
 	key := newEntryKey(prefix, due)
 	revision, written, err := s.backend.put(ctx, key, encodeEntry(id), "")
@@ -116,7 +119,7 @@ func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id
 		return indexEntry{key, revision}, err
 	}
 
-	// The key is random, so it can only exist already if the client has sent the write twice.
+	// The key is random, so it can only exist already if the client sent the write twice.
 	_, revision, err = s.backend.get(ctx, key)
 	if err == nil && revision == "" {
 		err = errCreateRefused
@@ -124,7 +127,7 @@ func (s *Store) addEntry(ctx context.Context, prefix string, due record.Time, id
 	return indexEntry{key, revision}, err
 }
 
-// addUnfinishedEntry adds the record to the index of unfinished keys. It reuses one of the [spareEntries] if it can.
+// addUnfinishedEntry adds the record to the unfinished index, reusing one of the [spareEntries] if it can.
 func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEntry, error) {
 	prefix := next.id.unfinishedEntryPrefix()
 	halfway := next.clock.Now + (next.ResumeAt-next.clock.Now)/2
@@ -137,7 +140,7 @@ func (s *Store) addUnfinishedEntry(ctx context.Context, next *snapshot) (indexEn
 	return s.addEntry(ctx, prefix, next.ResumeAt, next.id)
 }
 
-// deleteUnusedEntries deletes the index entries of a failed write, unless the latest record references them.
+// deleteUnusedEntries deletes the index entries that a failed write added, unless the latest record references them.
 func (s *Store) deleteUnusedEntries(ctx context.Context, added []indexEntry, latest *snapshot) {
 	for _, e := range added {
 		if !latest.referencesEntry(e.key) {
@@ -165,13 +168,13 @@ func (s *Store) releaseOldEntries(ctx context.Context, before, written *snapshot
 	}
 }
 
-// tryDeleteEntry deletes an index entry that no record can reference any more. It ignores errors, because a cleaner finds the entry
-// when the entry is due.
+// tryDeleteEntry deletes an index entry that no record can reference anymore. It ignores errors, because a
+// cleaner will find the entry once it's due.
 func (s *Store) tryDeleteEntry(ctx context.Context, e indexEntry) {
 	_ = s.deleteKey(ctx, e.key, e.revision)
 }
 
-// deleteKey deletes an entry or a link. If the revision is empty, it reads it first.
+// deleteKey deletes an entry or a link. If revision is empty, it looks up the current one first.
 func (s *Store) deleteKey(ctx context.Context, key, revision string) (err error) {
 	if revision == "" {
 		if _, revision, err = s.backend.get(ctx, key); err != nil || revision == "" {
@@ -187,14 +190,15 @@ func (r *storedRecord) referencesEntry(entryKey string) bool {
 	return entryKey == r.expiryEntry || entryKey == r.unfinishedEntry
 }
 
-// entryWithRecord is an entry that a scan has found, with its record.
+// entryWithRecord is an index entry found by a scan, along with its record.
 type entryWithRecord struct {
 	indexEntry
 	record snapshot
 }
 
-// readEntryAndRecord reads an index entry and its record. ok is false if the entry is gone, or if the entry or the record cannot be
-// decoded. That is not an error: the entry stays in the index, and must not stop a scan from handling the other entries.
+// readEntryAndRecord reads an index entry and its record. ok is false if the entry is gone or if either one
+// can't be decoded. That isn't an error, because the entry stays in the index and must not keep scans from
+// handling the others.
 func (s *Store) readEntryAndRecord(ctx context.Context, entryKey string) (f entryWithRecord, ok bool, err error) {
 	value, revision, err := s.backend.get(ctx, entryKey)
 	if err != nil || revision == "" {
@@ -217,8 +221,8 @@ func (f *entryWithRecord) isInOrphanGracePeriod() bool {
 	return !f.record.clock.Reached(entryDueTime(f.key).Add(toClockSpan(orphanEntryGracePeriod)))
 }
 
-// cleanUpEntry removes an index entry by rule 2 at the top of this file. The record gets a new entry if it needs one. If erase is
-// true, it also erases an expired outcome, and reports whether it has.
+// cleanUpEntry removes an index entry by following rule 2 at the top of this file, and gives the record a new
+// entry if it needs one. If erase is true, it also erases an expired outcome and reports whether it did.
 func (s *Store) cleanUpEntry(ctx context.Context, f *entryWithRecord, erase bool) (erased bool, err error) {
 	exists := false
 	erased, err = updateFromSnapshot(ctx, s, f.record, func(seen *snapshot) (d updatePlan[bool], err error) {

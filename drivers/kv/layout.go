@@ -11,28 +11,28 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// The keys in a backend. They never change, so that a later version of the driver finds each record, and an earlier one
-// finds a record that it must not touch.
+// These are the keys that the driver writes to a backend. They never change, so that a newer driver finds every
+// record, and an older one finds the records that it must not touch.
 //
 //	r/ SCOPE HASH                   a record; SCOPE HASH is its ID
 //	e/ TIME RANDOM                  an entry of the expiry index
 //	u/ SCOPE TIME RANDOM            an entry of the index of unfinished keys
 //	s/ HASH GENERATION ID           a link from a record to the record of one of its finished steps
 //
-// All parts are hexadecimal and have a fixed length, so keys sort by them. HASH is 24 bytes of the SHA-256 of the
-// application's key, and SCOPE 8 bytes of that of its scope. Hashes make each key short and harmless for any store. The
-// record contains the key itself.
+// All parts are fixed-length hexadecimal, so keys sort by them. HASH is 24 bytes of the application key's
+// SHA-256, and SCOPE is 8 bytes of its scope's SHA-256. Hashing keeps every key short and safe for any store.
+// The original key is stored in the record.
 const (
 	recordFolder     = "r/"
 	expiryFolder     = "e/"
 	unfinishedFolder = "u/"
 	stepLinkFolder   = "s/"
 
-	hexNumberLength = 16 // of SCOPE, TIME, RANDOM and GENERATION
+	hexNumberLength = 16 // for SCOPE, TIME, RANDOM, and GENERATION
 	idLength        = 64
 )
 
-// recordID identifies the record of a key.
+// recordID identifies a key's record.
 type recordID string
 
 func recordIDOf(k driver.Key) recordID {
@@ -45,16 +45,16 @@ func scopeHash(scope string) string {
 	return hex.EncodeToString(hash[:hexNumberLength/2])
 }
 
-// parseID returns the ID that the text stands for, or false if it is none.
+// parseID converts text to a recordID, and reports whether it's well formed.
 func parseID(text string) (recordID, bool) {
 	decoded, err := hex.DecodeString(text)
 	return recordID(text), err == nil && len(text) == idLength && hex.EncodeToString(decoded) == text
 }
 
-// key returns the key of the record in the backend.
+// key returns the record's key in the backend.
 func (id recordID) key() string { return recordFolder + string(id) }
 
-// unfinishedEntryPrefix returns the key prefix of the record's entries in the index of unfinished keys.
+// unfinishedEntryPrefix returns the key prefix for the record's entries in the unfinished index.
 func (id recordID) unfinishedEntryPrefix() string {
 	return unfinishedFolder + string(id[:hexNumberLength])
 }
@@ -68,7 +68,8 @@ func newEntryKey(prefix string, due record.Time) string {
 	return prefix + fixedWidthHex(int64(due)) + hex.EncodeToString(random[:hexNumberLength/2])
 }
 
-// entryDueTime returns the time at which an index entry is due, or [record.Never] if the key is not that of an entry.
+// entryDueTime extracts the due time from an index entry's key. It returns [record.Never] if the key isn't an
+// entry's.
 func entryDueTime(entryKey string) record.Time {
 	if len(entryKey) < 2*hexNumberLength {
 		return record.Never
@@ -80,7 +81,7 @@ func entryDueTime(entryKey string) record.Time {
 	return record.Time(due)
 }
 
-// rangeDueBy returns the range of the entries with the prefix that are due at the given time.
+// rangeDueBy returns the range of entries with the given prefix that are due by t.
 func rangeDueBy(folder, prefix string, t record.Time) keyRange {
 	r := rangeWithPrefix(folder, prefix)
 	r.before = folder + prefix + fixedWidthHex(int64(t)) + keyUpperBound
@@ -92,7 +93,8 @@ func stepLinkKey(step recordID, of stepLink) string {
 	return stepLinkFolder + of.parent.stepLinkPrefix() + fixedWidthHex(of.generation) + string(step)
 }
 
-// parseStepLinkKey returns the record that a link points to, and the generation. It returns false if the key is not that of a link.
+// parseStepLinkKey extracts the step's record ID and the generation from a link's key. It returns false if the
+// key isn't a link's.
 func parseStepLinkKey(key string) (step recordID, generation int64, ok bool) {
 	if len(key) < hexNumberLength+idLength {
 		return "", 0, false

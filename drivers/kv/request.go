@@ -17,10 +17,11 @@ const (
 	maxConcurrentVisits = 16  // how many records a search or a purge handles at the same time
 )
 
-// timeLimitedBackend sends the requests of the driver. It gives each a time limit, and explains its error.
+// timeLimitedBackend wraps the user's Backend, giving each request a time limit and adding context to its error.
 type timeLimitedBackend struct{ backend Backend }
 
-// callWithTimeout calls send unless ctx has ended. Its error wraps that of ctx, which not every client does.
+// callWithTimeout calls send unless ctx is already done. It makes sure that the error wraps ctx's error, which
+// not every client does.
 func callWithTimeout(ctx context.Context, method string, send func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -65,7 +66,7 @@ func (b timeLimitedBackend) delete(ctx context.Context, key, revision string) (d
 	return deleted, err
 }
 
-// scanPage returns the next keys of a folder, sorted. It returns none at the end of the folder.
+// scanPage returns a folder's next keys in sorted order, or none at the end of the folder.
 func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, limit int) (keys []string, err error) {
 	err = callWithTimeout(ctx, "Scan", func(ctx context.Context) error {
 		found, err := b.backend.Scan(ctx, folder, after, limit)
@@ -91,18 +92,18 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 	return slices.Compact(keys), err
 }
 
-// keyRange is the keys of a folder that sort between after and before. Both bounds are exclusive.
+// keyRange selects the keys in a folder that sort between after and before. Both bounds are exclusive.
 type keyRange struct{ folder, after, before string }
 
-// keyUpperBound comes after every character of a key.
+// keyUpperBound sorts after every character that a key can contain.
 const keyUpperBound = "~"
 
-// rangeWithPrefix returns the range of the keys whose names in the folder begin with the prefix.
+// rangeWithPrefix returns the range of keys whose names within the folder start with prefix.
 func rangeWithPrefix(folder, prefix string) keyRange {
 	return keyRange{folder: folder, after: folder + prefix, before: folder + prefix + keyUpperBound}
 }
 
-// scanRange returns the keys of a range in order, a page at a time. An error is the last element.
+// scanRange yields a range's keys in order, a page at a time. It stops after yielding an error.
 func (b timeLimitedBackend) scanRange(ctx context.Context, r keyRange) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		for after := r.after; ; {
@@ -124,9 +125,8 @@ func (b timeLimitedBackend) scanRange(ctx context.Context, r keyRange) iter.Seq2
 	}
 }
 
-// visitRange calls the function visit for each key of a range, and passes the results to the function use, in the order of the
-// keys. Before each group of concurrent visits, it calls wanted to learn how many more results are needed, and stops if that number
-// is 0.
+// visitRange calls visit for each key in a range, several at a time, and passes the results to use in key
+// order. Before each batch, it calls wanted to find out how many more results are needed, and stops at 0.
 func visitRange[T any](
 	ctx context.Context, b timeLimitedBackend, r keyRange,
 	wanted func() int, visit func(context.Context, string) (T, error), use func(key string, result T),
@@ -154,7 +154,7 @@ func visitRange[T any](
 	return nil
 }
 
-// wantAllResults makes [visitRange] visit every key, when it is passed as the argument wanted.
+// wantAllResults is the wanted function that makes [visitRange] visit every key.
 func wantAllResults() int { return maxConcurrentVisits }
 
 // visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.

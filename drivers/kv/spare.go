@@ -8,18 +8,17 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// maxSpareEntries limits the length of [spareEntries].
 const maxSpareEntries = 256
 
-// spareEntries holds entries of the index of unfinished keys whose calls have ended. The next resumable call overwrites one of
-// these entries with the ID of its own record. That one request takes the place of two, a deletion and a creation. A cleaner
-// deletes an entry only if its revision is unchanged, so it cannot delete an entry that was reused.
+// spareEntries recycles the unfinished index's entries after their calls end. The next resumable call
+// overwrites one with its own record's ID, which takes one request instead of a deletion and a creation. A
+// cleaner deletes an entry only if its revision is unchanged, so it can't delete one that was reused.
 //
-// An entry that is not reused is cleaned up when it is due. The number of spare entries depends on how many calls run at the same
-// time, and not on how many have ended.
+// An entry that isn't reused is cleaned up when it's due. The number of spare entries depends on how many calls
+// run concurrently, not on how many ended.
 type spareEntries struct {
 	mu      sync.Mutex
-	entries []indexEntry // the oldest first
+	entries []indexEntry // oldest first
 }
 
 func (s *spareEntries) add(e indexEntry) {
@@ -32,7 +31,7 @@ func (s *spareEntries) add(e indexEntry) {
 	s.entries = append(s.entries, e)
 }
 
-// take returns an entry whose key has the prefix, and that is due between the two times.
+// take removes and returns an entry whose key has the prefix and whose due time is between earliest and latest.
 func (s *spareEntries) take(prefix string, earliest, latest record.Time) (indexEntry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,7 +22,7 @@ type Store struct {
 	spareEntries spareEntries
 	sweeper      sweeper
 
-	probedRevisionKind atomic.Pointer[revisionKind] // nil until the backend was probed
+	probedRevisionKind atomic.Pointer[revisionKind] // nil until the backend is probed
 }
 
 type traitsHolder = traits.Holder
@@ -79,15 +79,15 @@ func (s *Store) Capabilities() driver.Capabilities {
 // clockUnit is the unit of all stored times and durations.
 const clockUnit = time.Microsecond
 
-// now reads the wall clock. The monotonic clock would not notice that the machine was suspended.
+// now reads the wall clock, because the monotonic clock wouldn't notice that the machine was suspended.
 func (s *Store) now() record.Clock {
 	return record.Clock{Now: record.Time(s.clock().UnixMicro()), Unit: clockUnit}
 }
 
-// toClockSpan converts a duration to the unit of the clock.
+// toClockSpan converts a duration to clockUnit.
 func toClockSpan(d time.Duration) record.Span { return record.Clock{Unit: clockUnit}.Span(d) }
 
-// maxPayload returns the size of the largest outcome or input.
+// maxPayload returns the size limit for an outcome or input.
 func (s *Store) maxPayload() int { return s.maxValueSize - recordOverhead }
 
 // checkSize returns an error that wraps [driver.ErrTooLarge] if a record cannot hold the outcome or the input.

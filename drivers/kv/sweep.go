@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	sweepInterval = time.Minute // between the beginnings of two sweeps
+	sweepInterval = time.Minute // from the start of one sweep to the start of the next
 	sweepTimeout  = time.Minute // how long a sweep may take
 )
 
-// sweeper is the state of the sweeps of one [Store].
+// sweeper holds the state of a [Store]'s background sweeps.
 type sweeper struct {
 	log *traits.Log
 
 	mu        sync.Mutex
-	lastStart record.Time // when the last sweep began, or the store was created
+	lastStart record.Time // when the last sweep started, or the store was created
 	running   bool
-	lastErr   error // the error of the last sweep
+	lastErr   error // from the last sweep
 
 	scrubCursors map[string]string // for each folder, the key after which scrubNextKeys continues
 }
 
-// sweepIfDue starts a sweep in the background, unless one is running or has begun a short time ago.
+// sweepIfDue starts a background sweep, unless one is running or started less than sweepInterval ago.
 func (s *Store) sweepIfDue() {
 	now := s.now()
 	w := &s.sweeper
@@ -47,8 +47,8 @@ func (s *Store) sweepIfDue() {
 	go s.sweepInBackground()
 }
 
-// sweepInBackground runs one sweep, and records its result. A panic is recorded as a failure, because no caller could recover it in
-// this goroutine. Some clients panic if they are used after they were closed.
+// sweepInBackground runs one sweep and records its result. Some clients panic if they're used after being
+// closed, and no caller could recover from that in this goroutine, so a panic is recorded as a failure.
 func (s *Store) sweepInBackground() {
 	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()
@@ -67,8 +67,9 @@ func (s *Store) sweepInBackground() {
 	}
 }
 
-// recordResult records the result of a sweep. It logs a failure only if the previous sweep has failed too, because a single failure
-// is normal when a program closes its backend. Sweeps are a minute apart, so the log cannot flood.
+// recordResult saves a sweep's result. It logs a failure only if the previous sweep failed too, because a
+// single failure is normal when a program closes its backend. Sweeps are a minute apart, so this can't flood
+// the log.
 func (w *sweeper) recordResult(err error) {
 	w.mu.Lock()
 	repeated := err != nil && w.lastErr != nil

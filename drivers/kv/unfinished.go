@@ -22,8 +22,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		}
 	}
 
-	// A key's DueAt is the due time of its index entry and not of its record, because the entry can be due earlier than the record,
-	// and the keys are returned in the order of their entries.
+	// A key's DueAt comes from its index entry rather than its record, because the entry can be due earlier
+	// than the record, and keys are returned in entry order.
 	type dueRecord struct {
 		*snapshot
 		entryAt record.Time
@@ -54,7 +54,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	return res, nil
 }
 
-// readUnfinishedOrCleanUp returns the record of an entry if it is unfinished now. Otherwise it cleans the entry, and returns nil.
+// readUnfinishedOrCleanUp returns an entry's record if it's currently unfinished. Otherwise it cleans up the
+// entry and returns nil.
 func (s *Store) readUnfinishedOrCleanUp(ctx context.Context, entryKey string) (due *snapshot, err error) {
 	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
@@ -69,7 +70,7 @@ func (s *Store) readUnfinishedOrCleanUp(ctx context.Context, entryKey string) (d
 	return due, err
 }
 
-// countUnfinished counts the pending records of a scope. It sets only Total and Oldest in the result.
+// countUnfinished counts a scope's pending records. It sets only Total and Oldest in the result.
 func (s *Store) countUnfinished(ctx context.Context, scope string) (res driver.UnfinishedResult, err error) {
 	follow := func(ctx context.Context, entryKey string) (snapshot, error) {
 		f, _, err := s.readEntryAndRecord(ctx, entryKey)

@@ -12,10 +12,10 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// overduePurgeWarningAge is how long an entry of the expiry index must have been due before Verify warns.
+// overduePurgeWarningAge is how overdue an entry in the expiry index must be before Verify warns.
 const overduePurgeWarningAge = 24 * time.Hour
 
-// probeKeyLifetime is how long sweeps leave the key of checkRevisions alone.
+// probeKeyLifetime is how long sweeps leave checkRevisions' test key alone.
 const probeKeyLifetime = time.Hour
 
 var errCreateRefused = errors.New("idemkv: backend refused to create a new key; test it with package kvtest")
@@ -57,7 +57,7 @@ func (s *Store) Verify(ctx context.Context, _ driver.VerifyParams) (res driver.V
 	return res, nil
 }
 
-// revisionKind says what happens to the revisions of a key that is deleted and created again.
+// revisionKind describes what happens to a key's revisions when it's deleted and created again.
 type revisionKind int
 
 const (
@@ -65,7 +65,7 @@ const (
 	revisionsAreReused
 )
 
-// revisionKind returns whether the backend reuses revisions. It probes the backend unless the answer is known already.
+// revisionKind returns whether the backend reuses revisions, probing it if that isn't known yet.
 func (s *Store) revisionKind(ctx context.Context) (revisionKind, error) {
 	if known := s.probedRevisionKind.Load(); known != nil {
 		return *known, nil
@@ -73,8 +73,8 @@ func (s *Store) revisionKind(ctx context.Context) (revisionKind, error) {
 	return s.probeRevisionKind(ctx)
 }
 
-// probeRevisionKind creates and deletes a key twice, and compares its revisions. The key is an index entry without a record, so a
-// sweep deletes it if this process dies.
+// probeRevisionKind creates and deletes a key twice, and compares its revisions. The key is an index entry
+// without a record, so a sweep deletes it if this process crashes.
 func (s *Store) probeRevisionKind(ctx context.Context) (revisionKind, error) {
 	key := newEntryKey(expiryFolder, s.now().Now)
 	var revisions [2]string
@@ -114,8 +114,9 @@ func (s *Store) createAndDeleteProbeKey(ctx context.Context, key string) (revisi
 	return revision, err
 }
 
-// checkRevisions sends a write and a deletion with an outdated revision, and a write for a deleted key. It judges by what
-// Get returns afterwards, because a client that sends a write again may report a mismatch for one that has succeeded.
+// checkRevisions makes sure that the backend rejects a write and a deletion with an outdated revision, as well
+// as a write to a deleted key. It judges by what Get returns afterward, because a client that resends a write
+// may report a mismatch for one that succeeded.
 func (s *Store) checkRevisions(ctx context.Context) error {
 	key := newEntryKey(expiryFolder, s.now().Now.Add(toClockSpan(probeKeyLifetime)))
 	first, second := newProbeValue(), newProbeValue()
@@ -127,7 +128,8 @@ func (s *Store) checkRevisions(ctx context.Context) error {
 		_, err := s.backend.delete(ctx, key, revision)
 		return err
 	}
-	// expect checks that a request, whose error is err, has succeeded and has left the value want. It returns the key's revision.
+	// expect takes a request's error, and checks that the request succeeded and left the value want. It returns
+	// the key's revision.
 	expect := func(err error, want []byte, mistake string) (string, error) {
 		if err != nil {
 			return "", err
