@@ -12,9 +12,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// defaultSlowClaimThreshold is how long a claim may wait in the server before the store renews its lease right after the grant. A
-// claim waits in the server while a transaction has locked its key. The server reads its clock before that wait, so the wait uses
-// up a part of the lease.
+// defaultSlowClaimThreshold is how long a claim may wait in the server before the store follows it with an
+// immediate renewal. A claim waits while a transaction has its key locked, and because the server reads its
+// clock first, the wait uses up part of the lease.
 const defaultSlowClaimThreshold = 100 * time.Millisecond
 
 // Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
@@ -31,7 +31,7 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		}
 
 		renewed, now, err := q.renew(ctx, driver.RenewParams{Key: p.Key, Token: p.Token, Lease: p.Lease})
-		if errors.Is(err, driver.ErrLost) { // the claim was granted, but has been lost already
+		if errors.Is(err, driver.ErrLost) { // the claim was granted, but it's already lost
 			res.DecidedAt = res.DecidedAt.Add(res.LeaseLeft)
 			res.LeaseLeft = 0
 			return res, nil
@@ -42,8 +42,8 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 	})
 }
 
-// claim claims the key. If the claim is granted, waited is how long it may have waited in the server; see
-// [defaultSlowClaimThreshold].
+// claim claims the key. If it's granted, waited is how long it may have waited in the server (see
+// [defaultSlowClaimThreshold]).
 func (q queryRunner) claim(ctx context.Context, p *driver.ClaimParams) (res driver.ClaimResult, waited time.Duration, err error) {
 	return q.claimUnless(ctx, p, func(*recordSnapshot) bool { return false })
 }
@@ -64,7 +64,7 @@ func (q queryRunner) claimUnless(
 				waited = e.clock.Between(e.ClaimedAt, e.clock.Now)
 			}
 
-			// Compute the result of the claim that the server has just inserted.
+			// The server just inserted the claim, so compute the matching result.
 			first, err := record.Claim(record.Record{}, p, clockAt(serverTime(e.ClaimedAt)))
 			return first.Answer, waited, err
 		}
@@ -80,8 +80,8 @@ func (q queryRunner) claimUnless(
 	}
 }
 
-// insertOrRead inserts the record of a first claim, unless the key has a record. It returns a snapshot of the record that
-// the key has afterwards.
+// insertOrRead inserts the record for a first claim, unless the key already has one. Either way, it returns a
+// snapshot of the key's current record.
 func (q queryRunner) insertOrRead(ctx context.Context, p *driver.ClaimParams) (e *recordSnapshot, inserted bool, err error) {
 	empty := newEmptySnapshot(p.Key)
 	claimed, err := record.Claim(empty.Record, p, empty.clock)

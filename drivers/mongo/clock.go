@@ -18,8 +18,8 @@ func clockAt(now serverTime) record.Clock {
 	return record.Clock{Now: record.Time(now), Unit: time.Millisecond}
 }
 
-// serverTimeOrZero returns the value of an indexed field for the time t. If t is record.Never, the value is 0, so the field is
-// omitted from the document.
+// serverTimeOrZero converts t for an indexed field. It maps record.Never to 0, which omits the field from the
+// document.
 func serverTimeOrZero(t record.Time) serverTime {
 	if t == record.Never {
 		return 0
@@ -27,7 +27,7 @@ func serverTimeOrZero(t record.Time) serverTime {
 	return serverTime(t)
 }
 
-// timeField returns the value of a field, or 0 if it is not a time.
+// timeField returns a field's value, or 0 if it isn't a time.
 func timeField(document bson.Raw, name string) serverTime {
 	t, _ := document.Lookup(name).DateTimeOK()
 	return serverTime(t)

@@ -14,13 +14,14 @@ import (
 // the same kind of limit to the rest of a transaction, so that a connection that hangs is detected.
 
 const (
-	slowRequestThreshold = 5 * time.Second // how long a request may take before the server is pinged
+	slowRequestThreshold = 5 * time.Second // how long a request may take before we ping the server
 	pingTimeout          = time.Second
-	concurrentPings      = 5 // how many pings are sent at once
+	concurrentPings      = 5 // how many pings to send at the same time
 )
 
-// retryOnDeadConnection sends a request of the transaction. If the request hangs although the server responds to pings, its
-// connection is dead. The request is then cancelled, which closes the connection, and sent again over another connection.
+// retryOnDeadConnection sends one of the transaction's requests. If the request hangs even though the server
+// responds to pings, its connection is dead. In that case, it cancels the request, which closes the connection,
+// and resends it over another one.
 func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(context.Context) error) error {
 	for {
 		once, cancel := context.WithCancel(ctx)
@@ -42,8 +43,8 @@ func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(cont
 	}
 }
 
-// answersPings pings the server over several connections at once, so that the client closes the idle ones that are dead
-// too. It reports whether all pings were answered in time.
+// answersPings reports whether the server responds to several concurrent pings in time. Using several
+// connections makes the client close any idle ones that are dead too.
 func answersPings(ctx context.Context, client *mongo.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

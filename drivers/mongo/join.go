@@ -25,7 +25,7 @@ var (
 		"and MongoDB cannot roll back only that call (the outer function must return the nested call's error)")
 )
 
-// joinTransaction runs fn in the transaction of outer. If the call fails, so does the transaction.
+// joinTransaction runs fn in outer's transaction. If the call fails, so does the transaction.
 func (q queryRunner) joinTransaction(
 	ctx context.Context, outer *txContext, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
@@ -36,7 +36,8 @@ func (q queryRunner) joinTransaction(
 	return res, err
 }
 
-// withSessionLock calls f while no other call runs in the transaction of outer. If f fails, the whole transaction fails.
+// withSessionLock calls f while no other call is running in outer's transaction. If f fails, the whole
+// transaction fails.
 func (q queryRunner) withSessionLock(ctx context.Context, outer *txContext, f func() error) (err error) {
 	waiting, cancel := context.WithTimeoutCause(ctx, sessionLockTimeout, errSessionBusy)
 	defer cancel()
@@ -81,7 +82,7 @@ func (q queryRunner) runJoined(
 	return res, err
 }
 
-// failTransaction makes sure that the transaction is not committed, after a joined call has failed with cause. It returns the
+// failTransaction keeps the transaction from committing after a joined call fails with cause. It returns the
 // error for that call.
 func (q queryRunner) failTransaction(ctx context.Context, tx *transaction, cause error) error {
 	first := tx.joinedFailure.CompareAndSwap(nil, &cause)
@@ -95,8 +96,8 @@ func (q queryRunner) failTransaction(ctx context.Context, tx *transaction, cause
 	return cause
 }
 
-// mergeJoinedFailure returns the error for a function that has returned err, combined with the first failure of a call that
-// has joined the transaction.
+// mergeJoinedFailure combines err, which the function returned, with the first failure among the calls that
+// joined the transaction.
 func (tx *transaction) mergeJoinedFailure(err error) error {
 	joined := tx.joinedFailure.Load()
 	switch {

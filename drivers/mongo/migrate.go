@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// partialIndex is an index of the records that have a field. It is named after that field.
+// partialIndex indexes only the records that have a given field, and is named after that field.
 type partialIndex struct {
 	field string
 	keys  bson.D
@@ -73,8 +73,8 @@ func (s *Store) migrate(ctx context.Context) error {
 	return err
 }
 
-// isEmpty reports whether the collection has no documents. It returns an error if the first one is not a record,
-// because the TTL index could delete documents of the application.
+// isEmpty reports whether the collection has no documents. It returns an error if the first one isn't a record,
+// because the TTL index could delete the application's documents.
 func (s *Store) isEmpty(ctx context.Context) (bool, error) {
 	first, err := s.records.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(doc(fieldID, 1))).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {

@@ -45,7 +45,7 @@ func (q queryRunner) complete(ctx context.Context, p *driver.CompleteParams) (re
 	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.CompleteResult], error) { return e.complete(p) })
 }
 
-// complete applies [record.Complete], and notes in the snapshot which key the step belongs to.
+// complete applies [record.Complete]. For a step, it also notes the parent key in the snapshot.
 func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[driver.CompleteResult], error) {
 	if of := p.Step; of != nil {
 		e.step = &step{Of: recordIDOf(of.Key), Generation: of.Generation, Name: []byte(of.Name)}
@@ -53,10 +53,10 @@ func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[drive
 	return record.Complete(e.Record, p, e.clock)
 }
 
-// storeOutcome completes a record without reading it, if it is claimed with the token.
+// storeOutcome completes a record without reading it first, provided that it's still claimed with p's token.
 func (q queryRunner) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
 	e := newEmptySnapshot(p.Key)
-	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // the state and the token that the filter below requires
+	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // what the filter below requires
 	completed, err := e.complete(p)
 	if err != nil {
 		return res, false, err
@@ -117,7 +117,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	})
 }
 
-// renew extends the lease. now is the server's time from which the remaining lease in res is counted.
+// renew extends the lease. The time left in res counts from now, which is by the server's clock.
 func (q queryRunner) renew(ctx context.Context, p driver.RenewParams) (res driver.RenewResult, now time.Time, err error) {
 	res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.RenewResult], error) {
 		now = e.clock.Date(e.clock.Now)

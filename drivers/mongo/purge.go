@@ -16,7 +16,7 @@ const (
 
 	finishedStepsPerSweep = 50 // on average, one in this many finished steps purges old steps
 	sweepTimeout          = time.Second
-	stepRecheckInterval   = 24 * time.Hour // how often purgeSteps checks a step again while its key can still run
+	stepRecheckInterval   = 24 * time.Hour // how often purgeSteps rechecks a step whose key can still run
 )
 
 // Purge implements [driver.Purger]. You don't need to call it, because a TTL index deletes expired
@@ -28,7 +28,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	}
 
 	return withQueryRunner(ctx, s, "purge", func(ctx context.Context, q queryRunner) (res driver.PurgeResult, err error) {
-		// Steps are purged last, because a step is kept until the record of its parent key has been deleted.
+		// Purge steps last, because a step is kept until its parent's record is deleted.
 		for _, purge := range []func(context.Context, int) (int, bool, error){q.purgeRecords, q.purgeSteps} {
 			for more := true; more && res.Purged < p.Limit; {
 				var purged int
@@ -44,8 +44,8 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	})
 }
 
-// sweepSteps purges old steps in one of finishedStepsPerSweep calls, chosen at random. It checks up to twice as many as are added
-// between two sweeps. It ignores errors, because its caller's step is already stored.
+// sweepSteps purges old steps on a random one in finishedStepsPerSweep calls, checking up to twice as many as
+// are added between sweeps. It ignores errors, because its caller's step is already stored.
 func (q queryRunner) sweepSteps(ctx context.Context) {
 	if rand.IntN(finishedStepsPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
@@ -65,8 +65,8 @@ func (q queryRunner) purgeRecords(ctx context.Context, limit int) (purged int, m
 	return purged, len(expired) == limit, err
 }
 
-// purgeSteps checks up to limit steps whose retention is over. It deletes those whose generation has ended, and schedules
-// the others for another check.
+// purgeSteps checks up to limit steps whose retention is over. It deletes a step if its generation ended, and
+// otherwise schedules another check.
 func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
 	steps, err := q.findDue(ctx, fieldReviewAt, limit)
 	if err != nil || len(steps) == 0 {
@@ -96,11 +96,11 @@ func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, mor
 	return purged, len(steps) == limit, err
 }
 
-// unreadableGeneration stands for the generation of a record that cannot be read. Its steps are kept.
+// unreadableGeneration stands in for an unreadable record's generation. That record's steps are kept.
 const unreadableGeneration = -1
 
-// openParentGenerations returns the current generation of each key that one of the steps belongs to, unless that key has an
-// outcome. An expired record counts until it is deleted.
+// openParentGenerations returns the current generation of each step's parent key, omitting parents that have an
+// outcome. An expired record counts until it's deleted.
 func (q queryRunner) openParentGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
 	ids := make([]recordID, len(steps))
 	for i, d := range steps {
@@ -126,7 +126,7 @@ func (q queryRunner) openParentGenerations(ctx context.Context, steps []dueRecor
 	return generations, nil
 }
 
-// dueRecord is a record whose deleteAt or reviewAt has passed.
+// dueRecord is a record whose deleteAt or reviewAt is in the past.
 type dueRecord struct {
 	ID   recordID   `bson:"_id"`
 	Step step       `bson:"step"`
@@ -134,7 +134,7 @@ type dueRecord struct {
 	Now  serverTime `bson:"now"`
 }
 
-// findDue returns up to limit records whose time in the field with the given name has passed, the earliest first.
+// findDue returns up to limit records in which the named time field is in the past, earliest first.
 func (q queryRunner) findDue(ctx context.Context, name string, limit int) (records []dueRecord, err error) {
 	earliest := options.Find().
 		SetProjection(bson.D{field("step", 1), field("at", "$"+name), field(snapshotFieldNow, q.nowExpr)}).
@@ -157,7 +157,7 @@ func (q queryRunner) findDue(ctx context.Context, name string, limit int) (recor
 	return records, nil
 }
 
-// stillDueFilter returns the filter for those of the records that have not been claimed since they were found.
+// stillDueFilter matches the given records, except any that were claimed since they were found.
 func stillDueFilter(name string, records []dueRecord) bson.D {
 	ids := make([]recordID, len(records))
 	for i, d := range records {

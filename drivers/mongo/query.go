@@ -14,11 +14,11 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// The store decides in Go: it reads a record together with the server's clock, applies a rule of package record, and
-// replaces the record if its revision is still the same. The two frequent changes need no read, and are one command
-// each: the first claim of a key, and the completion with an outcome.
+// The store makes its decisions in Go. It reads a record together with the server's clock, applies a rule from
+// package record, and replaces the record if its revision is unchanged. The two most common changes, a key's
+// first claim and a completion with an outcome, skip the read and take one command each.
 
-// queryRunner sends the commands for one call of a method.
+// queryRunner sends the commands for one driver call.
 type queryRunner struct {
 	*Store
 
@@ -26,7 +26,7 @@ type queryRunner struct {
 	nowExpr        bson.D // the expression for the server's clock
 }
 
-// withQueryRunner calls f outside of the session that ctx may carry, and adds the name of the method to its error.
+// withQueryRunner calls f outside any session that ctx carries, and adds the method's name to its error.
 func withQueryRunner[T any](ctx context.Context, s *Store, method string, f func(context.Context, queryRunner) (T, error)) (T, error) {
 	var none T
 	ctx = withoutSession(ctx)
@@ -66,8 +66,8 @@ func (s *Store) newQueryRunner(ctx context.Context) (queryRunner, error) {
 	return q, nil
 }
 
-// forgetServerIfDowngraded makes the next request detect again which clock expression the server supports, if err shows that
-// a server was downgraded.
+// forgetServerIfDowngraded checks whether err shows that a server was downgraded. If so, it makes the next
+// request detect the server's clock expression again.
 func (q queryRunner) forgetServerIfDowngraded(err error) {
 	if isUnknownExpression(err) {
 		q.serverInfo.Store(nil)
@@ -77,7 +77,6 @@ func (q queryRunner) forgetServerIfDowngraded(err error) {
 // doc returns a document with one field.
 func doc[V any](name string, value V) bson.D { return bson.D{field(name, value)} }
 
-// field returns a field of a document.
 func field[V any](name string, value V) bson.E { return bson.E{Key: name, Value: value} }
 
 var existsFilter = doc("$exists", true)
@@ -87,12 +86,12 @@ const (
 	rootDocumentExpr = "$$ROOT"
 )
 
-// clockProjection returns the projection that turns a record into a document with two fields: the record, and the server's time.
+// clockProjection returns a projection that pairs each record with the server's time.
 func (q queryRunner) clockProjection() bson.D {
 	return bson.D{field(fieldID, 0), field(snapshotFieldRecord, rootDocumentExpr), field(snapshotFieldNow, q.nowExpr)}
 }
 
-// readSnapshot reads the record of a key, together with the server's time.
+// readSnapshot reads a key's record together with the server's time.
 func (q queryRunner) readSnapshot(ctx context.Context, from *mongo.Collection, k driver.Key) (*recordSnapshot, error) {
 	rawSnapshot, err := q.readRaw(ctx, from, k)
 	if err != nil {
@@ -139,12 +138,12 @@ func (q queryRunner) find(ctx context.Context, filter bson.D, opts *options.Find
 	}
 }
 
-// updateRecord reads the record of a key, and writes it back if the rule has changed it. It starts over if another call has
-// written the record in between.
+// updateRecord reads a key's record and writes it back if the rule changed it. It starts over if another call
+// wrote the record in between.
 //
-// Only a write or a linearizable read proves that the record was the latest. A former primary that has not noticed the
-// election yet may not have the claim, and the claim's owner would be told that it has lost the key. The first read is an
-// ordinary read all the same, because a linearizable read can wait 100 ms for the journal.
+// Only a write or a linearizable read proves that the record was current. A former primary that hasn't noticed
+// the election yet may be missing a claim, and its owner would be told that it lost the key. The first read is
+// still an ordinary one, because a linearizable read can wait 100 ms for the journal.
 func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
 	var none A
 	for from := q.records; ; from = q.linearizableRecords {
@@ -181,9 +180,9 @@ func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.R
 	return res.MatchedCount == 1, nil
 }
 
-// findAndModify runs findAndModify, and returns the document after the change, or nil if none has matched. The change must be
-// safe to repeat. The client's retryable writes are not used: they store a copy of each document, and their second try
-// ignores the projection.
+// findAndModify runs the command of the same name and returns the updated document, or nil if none matched. The
+// change must be safe to repeat. It avoids the client's retryable writes, because they store a copy of each
+// document, and their second attempt ignores the projection.
 func (q queryRunner) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
 	command := append(bson.D{field("findAndModify", q.records.Name()), field("new", true)}, arguments...)
 	outsideSession := mongo.SessionFromContext(ctx) == nil
@@ -205,7 +204,8 @@ func (q queryRunner) findAndModify(ctx context.Context, arguments ...bson.E) (bs
 	}
 }
 
-// mergeObjectsExpr returns the expression for a document that has the fields of all parts. The parts can use [timeFromNowExpr].
+// mergeObjectsExpr returns an expression that merges the parts into one document. The parts can use
+// [timeFromNowExpr].
 func (q queryRunner) mergeObjectsExpr(parts bson.A) bson.D {
 	return doc("$let", bson.D{field("vars", doc("now", q.nowExpr)), field("in", doc("$mergeObjects", parts))})
 }
@@ -213,7 +213,7 @@ func (q queryRunner) mergeObjectsExpr(parts bson.A) bson.D {
 // timeFromNowExpr returns the expression for the server's time plus the offset t; see [newEmptySnapshot].
 func timeFromNowExpr(t serverTime) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
-// timeFieldExprs returns the expressions for the time fields of d, counted from the server's clock instead of from 0.
+// timeFieldExprs returns expressions for d's time fields that count from the server's clock instead of from 0.
 func (d *stored) timeFieldExprs() bson.D {
 	times := doc(fieldEnd, timeFromNowExpr(d.End))
 	if d.DeleteAt != 0 {
@@ -231,10 +231,10 @@ func (d *stored) timeFieldExprs() bson.D {
 	return times
 }
 
-// maxCommandTries limits how often a command is sent. The client waits for a new primary before each try.
+// maxCommandTries limits how many times a command is sent. The client waits for a new primary before each attempt.
 const maxCommandTries = 5
 
-// waitBeforeRetry waits after a failed try, and reports whether another try is allowed.
+// waitBeforeRetry backs off after a failed attempt, and reports whether another is allowed.
 func waitBeforeRetry(ctx context.Context, try int) bool {
 	if try >= maxCommandTries || ctx.Err() != nil {
 		return false

@@ -10,10 +10,10 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// layoutVersion is the version of the fields of a record.
+// layoutVersion is the version of a record's document layout.
 const layoutVersion = 1
 
-// The names of the fields that commands refer to.
+// These are the field names that commands refer to.
 const (
 	fieldID         = "_id"
 	fieldScope      = "_id.scope"
@@ -27,8 +27,8 @@ const (
 	fieldStepOf     = "step.of"
 )
 
-// recordID is the _id of a record. Text that comes from callers is stored as binary data, so it need not be UTF-8, no
-// collation applies to it, and the server never takes it for an expression.
+// recordID is a record's _id. Text from callers is stored as binary data, so it doesn't have to be UTF-8, no
+// collation applies to it, and the server never mistakes it for an expression.
 type recordID struct {
 	Scope []byte `bson:"scope"`
 	ID    []byte `bson:"id"`
@@ -38,7 +38,7 @@ func recordIDOf(k driver.Key) recordID { return recordID{Scope: []byte(k.Scope),
 
 func (id recordID) key() driver.Key { return driver.Key{Scope: string(id.Scope), ID: string(id.ID)} }
 
-// stored is the document of a key. [record.Record] explains most of its fields.
+// stored is a record as a MongoDB document. [record.Record] explains most of its fields.
 type stored struct {
 	ID       recordID `bson:"_id"`
 	Layout   int      `bson:"layout"`
@@ -62,7 +62,7 @@ type stored struct {
 	StepsKept bool  `bson:"stepsKept,omitempty"`
 	Resolved  bool  `bson:"resolved,omitempty"`
 	HasSteps  bool  `bson:"hasSteps,omitempty"`
-	Step      *step `bson:"step,omitempty"` // set if the record is that of a finished step
+	Step      *step `bson:"step,omitempty"` // set only for a finished step
 
 	ClaimedAt serverTime  `bson:"claimedAt"`
 	End       serverTime  `bson:"end"`
@@ -75,7 +75,8 @@ type stored struct {
 	ReviewAt serverTime `bson:"reviewAt,omitempty"` // when purgeSteps checks the step, or the negated time to erase the outcome; see erase.go
 }
 
-// recordSnapshot is the record of a key as it was read, with the server's clock. If the key has no document, the record is zero.
+// recordSnapshot is a key's record as it was read, along with the server's clock. If the key has no document,
+// the record is zero.
 type recordSnapshot struct {
 	record.Record
 	clock record.Clock
@@ -86,22 +87,23 @@ type recordSnapshot struct {
 	reviewAt serverTime
 }
 
-// newEmptySnapshot returns the snapshot of a key without a document. The snapshot's clock shows 0, so each time in a record that is
-// made from it is an offset from now. [stored.timeFieldExprs] makes the server add its own time to these offsets.
+// newEmptySnapshot returns the snapshot for a key without a document. Its clock reads 0, so every time in a
+// record built from it is an offset from now. [stored.timeFieldExprs] has the server add its own time to those
+// offsets.
 func newEmptySnapshot(k driver.Key) *recordSnapshot {
 	return &recordSnapshot{id: recordIDOf(k), clock: clockAt(0)}
 }
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // a revision only has to differ from the previous revision
 
-// The fields of a raw snapshot: the document in which the server returns a record and its own time; see
-// [queryRunner.clockProjection].
+// These are the fields of a raw snapshot, the document in which the server returns a record along with its own
+// time. See [queryRunner.clockProjection].
 const (
 	snapshotFieldRecord = "record"
 	snapshotFieldNow    = "now"
 )
 
-// decodeSnapshot decodes a document that [queryRunner.clockProjection] has produced.
+// decodeSnapshot decodes a document produced by [queryRunner.clockProjection].
 func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
 	document, _ := rawSnapshot.Lookup(snapshotFieldRecord).DocumentOK()
 	if version, _ := document.Lookup("layout").AsInt64OK(); version > layoutVersion {
@@ -110,7 +112,7 @@ func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
 
 	var d stored
 	if err := bson.Unmarshal(document, &d); err != nil {
-		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: a field has the wrong type") // err can quote the value
+		return nil, errs.Wrapf(driver.ErrCorrupt, "corrupt record: a field has the wrong type") // omit err, which can quote the value
 	}
 	e := &recordSnapshot{Record: d.record(), id: d.ID, revision: d.Revision, step: d.Step, reviewAt: d.ReviewAt}
 	lacksOutcome := d.State == driver.StateCompleted && len(d.Outcome) == 0 // see erasedOutcome
@@ -127,7 +129,6 @@ func decodeSnapshot(rawSnapshot bson.Raw) (*recordSnapshot, error) {
 	return e, nil
 }
 
-// record returns the record that the document holds.
 func (d *stored) record() record.Record {
 	r := record.Record{
 		Fence:       d.Fence,

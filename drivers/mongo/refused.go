@@ -9,10 +9,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// newRejectingSession returns a session that belongs to no client of the application. Every command with it therefore
-// fails. An ended session of the application's client would not do: before it refuses a write, the client increments the
-// transaction number of the server session, which another caller may have reused, and a retried write of that caller then
-// takes effect twice.
+// newRejectingSession returns a session that makes every command fail, because it doesn't belong to any of the
+// application's clients.
+//
+// An ended session from the application's own client wouldn't be safe. Before refusing a write, the client
+// increments the server session's transaction number. If another caller reused that server session, one of its
+// retried writes would then take effect twice.
 func newRejectingSession() *mongo.Session {
 	session, err := unconnectedClient().StartSession()
 	if err != nil {

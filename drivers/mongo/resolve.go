@@ -18,7 +18,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	}
 
 	return withQueryRunner(ctx, s, "resolve", func(ctx context.Context, q queryRunner) (res driver.ResolveResult, err error) {
-		var ended int64 // the steps of generations up to this one are removed
+		var ended int64 // remove the steps of this and all earlier generations
 		res, err = updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ResolveResult], error) {
 			resolved, eraseSteps, err := record.Resolve(e.Record, &p, e.clock)
 			ended = 0
@@ -37,7 +37,7 @@ func (s *Store) Resolve(ctx context.Context, p driver.ResolveParams) (driver.Res
 	})
 }
 
-// deleteIfCorrupt deletes the record of a key if it is corrupt.
+// deleteIfCorrupt rereads a key's record and deletes it if it's still corrupt.
 func (q queryRunner) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, error) {
 	rawSnapshot, err := q.readRaw(ctx, q.linearizableRecords, k)
 	if rawSnapshot == nil {
@@ -47,7 +47,7 @@ func (q queryRunner) deleteIfCorrupt(ctx context.Context, k driver.Key) (bool, e
 		return false, err
 	}
 
-	// The revision may be what is damaged, so the whole document is compared.
+	// The revision itself may be damaged, so compare the whole document.
 	unchanged := doc("$eq", bson.A{rootDocumentExpr, doc("$literal", rawSnapshot.Lookup(snapshotFieldRecord))})
 	res, err := q.records.DeleteOne(ctx, bson.D{field(fieldID, recordIDOf(k)), field("$expr", unchanged)})
 	if err != nil {

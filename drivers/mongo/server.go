@@ -18,8 +18,9 @@ type serverInfo struct {
 	Writable bool     `bson:"isWritablePrimary"`
 	Arbiters []string `bson:"arbiters"`
 
-	// hasCurrentDate means that the server has the expression $currentDate, which reads the clock of the member that has the
-	// record. Otherwise there is only $$NOW: the time when the command arrived, behind a router by the router's clock.
+	// hasCurrentDate is true if the server supports the $currentDate expression, which reads the clock of the
+	// member that holds the record. The only alternative is $$NOW, the time when the command arrived. Behind a
+	// router, that comes from the router's clock.
 	hasCurrentDate bool
 }
 
@@ -56,7 +57,6 @@ func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
 	return found, errors.Join(cursor.Err(), cursor.Close(ctx))
 }
 
-// runAdminCommand runs a command in the database admin.
 func (s *Store) runAdminCommand(ctx context.Context, command bson.D) *mongo.SingleResult {
 	return s.client().Database("admin", storeDatabaseOptions()).RunCommand(ctx, command)
 }

@@ -9,16 +9,17 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// step says which key a finished step belongs to. The two records can be on different shards, and cannot be changed
-// together. So the step does not expire: [queryRunner.purgeSteps] deletes it after the generation of its key has ended.
+// step identifies the key that a finished step belongs to. The two records can be on different shards and can't
+// be changed together, so the step doesn't expire on its own. Instead, [queryRunner.purgeSteps] deletes it
+// after its key's generation ends.
 type step struct {
 	Of         recordID `bson:"of"`
 	Generation int64    `bson:"generation"`
 	Name       []byte   `bson:"name"`
 }
 
-// markHasSteps sets hasSteps in the record of a parent key, before one of its steps is stored. The flag reserves the key for the
-// request with the current fingerprint: a claim with another fingerprint no longer gets the key.
+// markHasSteps sets hasSteps in a parent key's record before one of its steps is stored. The flag reserves the
+// key for the current request, so a claim with a different fingerprint is refused.
 func (q queryRunner) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,

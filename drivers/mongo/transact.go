@@ -59,8 +59,9 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 }
 
-// uncertainIfClaimCommitted turns DecisionClaimed into DecisionUncertain if an earlier transaction of the call has committed its
-// claim without an outcome. A part of the effect was committed too, so the function must not run again.
+// uncertainIfClaimCommitted turns DecisionClaimed into DecisionUncertain if one of the call's earlier
+// transactions committed its claim without an outcome. Part of the effect was committed too, so the function
+// must not run again.
 func uncertainIfClaimCommitted(claim driver.ClaimResult) driver.ClaimResult {
 	if claim.Decision == driver.DecisionClaimed && claim.Own {
 		claim.Decision = driver.DecisionUncertain
@@ -68,7 +69,8 @@ func uncertainIfClaimCommitted(claim driver.ClaimResult) driver.ClaimResult {
 	return claim
 }
 
-// replayOrBegin returns a transaction if the claim in it was granted, and otherwise only the result of the claim.
+// replayOrBegin claims the key and, if the claim is granted, returns the open transaction that holds it.
+// Otherwise it returns only the claim's result.
 func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
 	e, err := q.readSnapshot(ctx, q.records, p.Key)
 	if err != nil {
@@ -88,8 +90,8 @@ func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (
 		return tx, claim, nil
 	}
 
-	// Commit although the function does not run. The claim may have read a write that no majority has yet, and the commit waits until
-	// a majority has it.
+	// Commit even though the function won't run. The claim may have read a write that hasn't reached a majority
+	// yet, and the commit waits until it does.
 	if err == nil {
 		tx.committing = true
 		err = session.CommitTransaction(ctx)
@@ -101,7 +103,6 @@ func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (
 	return nil, claim, err
 }
 
-// beginWithClaim starts the transaction with the claim.
 func (q queryRunner) beginWithClaim(ctx context.Context, tx *transaction, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := tx.session.StartTransaction(transactionOptions); err != nil {
 		return driver.ClaimResult{}, err
@@ -110,7 +111,7 @@ func (q queryRunner) beginWithClaim(ctx context.Context, tx *transaction, p *dri
 	return claim, err
 }
 
-// runAndCommit calls fn, stores the outcome and commits. The transaction has ended when runAndCommit returns or panics.
+// runAndCommit calls fn, stores the outcome, and commits. It ends the transaction whether it returns or panics.
 func (q queryRunner) runAndCommit(
 	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
@@ -149,7 +150,6 @@ func (q queryRunner) callAndComplete(
 	return q.completeInTransaction(ctx, c.tx, p, &completion)
 }
 
-// completeInTransaction stores the outcome in the transaction.
 func (q queryRunner) completeInTransaction(
 	ctx context.Context, tx *transaction, p *driver.ClaimParams, c *driver.CompleteParams,
 ) (driver.CompleteResult, error) {
@@ -165,7 +165,7 @@ func (q queryRunner) completeInTransaction(
 		res, err = q.complete(mongo.NewSessionContext(ctx, tx.session), c)
 		return err
 	})
-	if errors.Is(err, driver.ErrLost) { // the function has aborted the transaction, and begun another
+	if errors.Is(err, driver.ErrLost) { // the function aborted the transaction and started another
 		return res, errTxEndedByFunction
 	}
 	if err != nil {
@@ -174,8 +174,8 @@ func (q queryRunner) completeInTransaction(
 	return res, nil
 }
 
-// commit commits the transaction. A broken connection does not end a transaction, so commit repeats the request if the
-// result is unknown.
+// commit commits the transaction. A broken connection doesn't end a transaction, so if the result is unknown,
+// commit resends the request.
 func (tx *transaction) commit(ctx context.Context) error {
 	tx.committing = true
 	for try := 1; ; try++ {
@@ -198,9 +198,9 @@ func (tx *transaction) commit(ctx context.Context) error {
 
 var errTxEndedByFunction = errs.Wrapf(driver.ErrInvalid, "the function committed or aborted its own transaction; leave that to idem")
 
-// handleTxEndedByFunction is called if the function has itself committed or aborted the transaction. failure is the error that the
-// function returned, or nil. If the function has committed, handleTxEndedByFunction stores the outcome, or after a failure marks
-// the outcome as unknown; see [driver.ErrCommitted].
+// handleTxEndedByFunction deals with a function that committed or aborted the transaction itself. failure is
+// the function's error, if any. If the function committed, this stores its outcome or, after a failure, marks
+// the outcome as unknown. See [driver.ErrCommitted].
 func (q queryRunner) handleTxEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}

@@ -10,13 +10,13 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// transaction is an open transaction.
+// transaction holds the state shared by all calls in one open transaction.
 type transaction struct {
 	session          *mongo.Session
-	ownedByStore     bool                          // a store has begun it, and not the application
-	committing       bool                          // the store has sent the commit
-	joinedFailure    atomic.Pointer[error]         // the error of the first joined call that failed
-	rejectingSession atomic.Pointer[mongo.Session] // replaces session after the end, so that commands fail; nil until it is needed
+	ownedByStore     bool                          // a store began it, rather than the application
+	committing       bool                          // the store sent the commit
+	joinedFailure    atomic.Pointer[error]         // from the first joined call that failed
+	rejectingSession atomic.Pointer[mongo.Session] // created on demand to replace session after the end, so that commands fail
 }
 
 // txContext is a context that carries a transaction. Each function that runs in the transaction has one.
@@ -25,14 +25,14 @@ type txContext struct {
 
 	tx    *transaction
 	db    *mongo.Database
-	depth int // the number of nested ExactlyOnce functions around this context, in this transaction
+	depth int // how many of this transaction's ExactlyOnce functions enclose this context
 
-	used  atomic.Bool // the session was read from the context, or a call has joined
-	ended atomic.Bool // the function has returned
+	used  atomic.Bool // the session was read from the context, or a call joined
+	ended atomic.Bool // the function returned
 }
 
-// innermostTxKey is the context key of the innermost txContext. [driver.TransactionKey] cannot serve for that, because other
-// drivers replace its value.
+// innermostTxKey is the context key for the innermost txContext. [driver.TransactionKey] won't do, because
+// other drivers replace its value.
 type innermostTxKey struct{}
 
 func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *txContext {
@@ -40,8 +40,8 @@ func (s *Store) newTxContext(ctx context.Context, tx *transaction, depth int) *t
 	return &txContext{Context: ctx, tx: tx, db: s.appDatabase, depth: depth}
 }
 
-// Value implements [context.Context]. After the end of the transaction, it returns a session that the client refuses.
-// With the real session, the client would commit each further write separately.
+// Value implements [context.Context]. Once the transaction ends, it returns a session that the client refuses,
+// because with the real session, the client would commit each later write separately.
 func (c *txContext) Value(key any) any {
 	if key == (driver.TransactionKey{}) || key == (innermostTxKey{}) {
 		return c
@@ -65,7 +65,7 @@ func (c *txContext) MarkUsed() { c.used.Store(true) }
 // Used implements [driver.WatchedTransaction].
 func (c *txContext) Used() bool { return c.used.Load() }
 
-// sessionAfterEnd returns a session with which every command fails, with [mongo.ErrWrongClient].
+// sessionAfterEnd returns a session that makes every command fail with [mongo.ErrWrongClient].
 func (tx *transaction) sessionAfterEnd() *mongo.Session {
 	if tx.rejectingSession.Load() == nil {
 		tx.rejectingSession.CompareAndSwap(nil, newRejectingSession())
@@ -109,18 +109,18 @@ func Database(ctx context.Context) (*mongo.Database, bool) {
 	return c.db, true
 }
 
-// sessionLocks has a channel for each [sessionLockKey] that a call has locked. The channel is closed when the call ends. The locks are
-// not kept in the context, because calls in a transaction of the application have only the session in common.
+// sessionLocks maps each locked [sessionLockKey] to a channel that's closed when the call holding it ends. The
+// locks can't live in the context, because calls in an application's own transaction share only the session.
 var sessionLocks sync.Map
 
-// sessionLockKey identifies the lock on a session, which must not be used concurrently. While a call holds the lock of its
-// depth, the calls nested in its function compete for the lock of the next depth.
+// sessionLockKey identifies a lock on a session, which must not be used concurrently. While a call holds the
+// lock for its depth, the calls nested in its function compete for the next depth's lock.
 type sessionLockKey struct {
 	session *mongo.Session
 	depth   int
 }
 
-// lockSession waits until no other call runs in c.
+// lockSession waits until no other call is running in c, then takes the lock. Call leave to release it.
 func (c *txContext) lockSession(ctx context.Context) (leave func(), err error) {
 	t := sessionLockKey{c.tx.session, c.depth}
 	mine := make(chan struct{})
@@ -142,7 +142,7 @@ func (c *txContext) lockSession(ctx context.Context) (leave func(), err error) {
 	}
 }
 
-// runFunction calls fn with c, and waits for a joined call that fn has left running. c cannot be used afterwards.
+// runFunction calls fn with c, then waits for any joined call that fn left running. c can't be used afterward.
 func (c *txContext) runFunction(fn driver.TransactFunc, claim driver.ClaimResult) (driver.CompleteParams, error) {
 	defer func() {
 		leave, _ := c.lockSession(context.Background())

@@ -42,7 +42,7 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 	})
 }
 
-// dueFromFilter returns the filter for the records of a scope that have an input, and become due at from or later. from may be zero.
+// dueFromFilter matches a scope's records that have an input and are due no earlier than from, which may be zero.
 func dueFromFilter(scope string, from time.Time) bson.D {
 	if from.IsZero() {
 		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, existsFilter)}
@@ -65,8 +65,8 @@ func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res dr
 	return res, nil
 }
 
-// unfinishedBatchSize is the batch size of the cursor in Unfinished. It limits how many records, each with its input, are fetched
-// but not returned because their functions are still running.
+// unfinishedBatchSize is the cursor batch size in Unfinished. It limits how many records, each with its input,
+// are fetched only to be discarded because their functions are still running.
 const unfinishedBatchSize = 32
 
 // Postpone implements [driver.Resumer].

@@ -153,8 +153,8 @@ func (s *Store) checkJournal(ctx context.Context) (findings, error) {
 	return findings{}, nil
 }
 
-// checkWriteConcern warns unless the application's own write concern is majority. That write concern applies to the writes of
-// AtLeastOnce and AtMostOnce functions, and to the commit of a transaction that a call has joined.
+// checkWriteConcern warns unless the application's own write concern is majority. That setting applies to
+// writes in AtLeastOnce and AtMostOnce functions, and to the commit of any transaction that a call joined.
 func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	const danger = " is not majority, so a failover can undo your application's writes after a call succeeds; add w=majority to the URL"
 
@@ -175,8 +175,8 @@ func (s *Store) checkWriteConcern(ctx context.Context) (findings, error) {
 	return findings{}, nil
 }
 
-// writeConcernOf returns the option w of a database, or the zero Value if it has none. The client has no method that
-// returns the option.
+// writeConcernOf returns a database's w option, or the zero Value if it has none. It uses reflection because
+// the client has no method that returns the option.
 func writeConcernOf(db *mongo.Database) reflect.Value {
 	concern := reflect.ValueOf(db).Elem().FieldByName("writeConcern")
 	if !concern.IsValid() || concern.Type() != reflect.TypeFor[*writeconcern.WriteConcern]() || concern.IsNil() {

@@ -33,13 +33,14 @@ const (
 	fullURLFormat = urlFormat + "?PARAMETERS#COLLECTION"
 
 	firstPingTimeout  = 15 * time.Second       // longer than an election
-	disconnectTimeout = 500 * time.Millisecond // closing tells the server to end the sessions, which also expire
+	disconnectTimeout = 500 * time.Millisecond // closing asks the server to end the sessions, which expire anyway
 
 	defaultConnectTimeout = 10 * time.Second // the client opens only two connections at a time, and would wait 30 s for each
-	maxIdleTime           = time.Minute      // the client has no lifetime for connections that are in use
+	maxIdleTime           = time.Minute      // the client can't limit the lifetime of connections that are in use
 )
 
-// urlPartsPattern splits a URL into the servers, the database and the parameters. Package url refuses some lists of hosts.
+// urlPartsPattern splits a URL into its servers, database, and parameters. Package url can't do this, because
+// it rejects some host lists.
 var urlPartsPattern = regexp.MustCompile(`^([^:]+://[^/?]*)/?([^?]*?)/?(\?.*)?$`)
 
 //nolint:gochecknoinits // a program imports the package for this
@@ -105,7 +106,7 @@ func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 	return nil
 }
 
-// parse returns the settings of the client, and the name of the database. For mongodb+srv it makes DNS lookups.
+// parse returns the client settings and the database name. For mongodb+srv, it makes DNS lookups.
 func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, error) {
 	security, u, err := cutTLS(u)
 	if err != nil {
@@ -124,7 +125,7 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 		return nil, "", err
 	}
 
-	// The client would take an @ in a parameter for the end of a password, and what follows for the host.
+	// The client would mistake an @ in a parameter for the end of a password, and whatever follows for the host.
 	parameters = strings.ReplaceAll(parameters, "@", "%40")
 
 	settings := options.Client().ApplyURI(servers + "/" + path + parameters)
@@ -160,8 +161,8 @@ func parse(u stores.URL, o stores.Options) (*options.ClientOptions, string, erro
 	return settings, database, nil
 }
 
-// clientTLSParameters lists the parameters about TLS that the client reads itself. The client can decrypt private keys, and takes
-// the user's name from the certificate.
+// clientTLSParameters lists the TLS parameters that are left for the client to read, since it can decrypt
+// private keys and take the username from the certificate.
 var clientTLSParameters = []string{
 	"tlsCertificateKeyFile", "tlsCertificateKeyFilePassword", "tlsCertificateFile", "tlsPrivateKeyFile",
 	"sslClientCertificateKeyFile", "sslClientCertificateKeyPassword", "tlsDisableOCSPEndpointCheck",
@@ -175,11 +176,11 @@ var (
 // cutTLS returns the TLS settings that the URL asks for, or nil, and the rest of the URL.
 func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	servers, query, _ := strings.Cut(u.Address, "?")
-	query = strings.ReplaceAll(query, ";", "&") // for MongoDB, a semicolon ends a parameter too
+	query = strings.ReplaceAll(query, ";", "&") // MongoDB also accepts a semicolon between parameters
 	kept := clientTLSParameters
 
 	switch {
-	case tlsDisabledPattern.MatchString(query): // the client must see tls=false, because TLS is the default of mongodb+srv
+	case tlsDisabledPattern.MatchString(query): // the client must see tls=false, because mongodb+srv defaults to TLS
 		kept = append([]string{"tls", "ssl"}, clientTLSParameters...)
 	case u.Scheme == "mongodb+srv" || certificateParameterPattern.MatchString(query):
 		query = strings.TrimPrefix(query+"&useTLS=true", "&")
@@ -190,8 +191,8 @@ func cutTLS(u stores.URL) (*tls.Config, stores.URL, error) {
 	return u.TLS(kept...)
 }
 
-// describeInvalidPart names the part of a URL that has caused err. The errors of recent clients do not name the cause, even
-// if a DNS lookup has failed.
+// describeInvalidPart names the part of a URL that caused err. Recent clients don't include the cause in their
+// errors, even when a DNS lookup failed.
 func describeInvalidPart(scheme, parameters string, err error) string {
 	for parameter := range strings.FieldsFuncSeq(parameters, func(r rune) bool { return strings.ContainsRune("?&;", r) }) {
 		name, _, hasValue := strings.Cut(parameter, "=")
