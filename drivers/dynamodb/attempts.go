@@ -37,8 +37,9 @@ func (w *attemptWatcher) HandleFinalize(
 	return out, metadata, err
 }
 
-// rejectionCodes are the errors, besides throttling and conflicts, with which DynamoDB refuses a write. The status 400 alone proves
-// nothing, because it also accompanies a transaction that is still in progress, and a proxy may send it too.
+// rejectionCodes are the errors, besides throttling and conflicts, that mean DynamoDB refused a write. A 400
+// status alone proves nothing, because it also accompanies a transaction that's still in progress, and a proxy
+// may send it too.
 var rejectionCodes = []string{
 	"ConditionalCheckFailedException",
 	"TransactionCanceledException",

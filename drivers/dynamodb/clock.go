@@ -8,21 +8,22 @@ import (
 )
 
 const (
-	clockUnit = time.Microsecond // of all stored times and durations, except the TTL
+	clockUnit = time.Microsecond // for all stored times and durations, except the TTL
 
 	defaultClockSkew = time.Second
 	maxClockSkew     = time.Minute // far below driver.FenceMemory, which keeps fences rising
 )
 
-// epoch is a clock at which nothing has expired. It converts units, and serves the rules that must not depend on the time.
+// epoch is a clock set to time zero, when nothing has expired. It's used to convert units, and for rules that
+// must not depend on the time.
 var epoch = record.Clock{Unit: clockUnit}
 
 func (s *Store) now() record.Clock {
 	return record.Clock{Now: record.Time(s.clock().UnixMicro()), Unit: clockUnit}
 }
 
-// clockFor moves c forward to the item's last write, as far as the skew allows, so that time doesn't run backward for a record
-// that processes with different clocks write.
+// clockFor moves c forward to the item's last write, as far as the skew allows. This keeps time from running
+// backward for a record that's written by processes with different clocks.
 func (s *Store) clockFor(it *item, c record.Clock) record.Clock {
 	latest := s.now().Now.Add(c.Span(s.skew))
 	c.Now = max(c.Now, min(it.writtenAt, latest))

@@ -24,7 +24,8 @@ type item struct {
 	hold      hold
 }
 
-// withRecord returns the item that replaces it. Every write ends a transaction's hold, because it changes the revision.
+// withRecord returns a replacement item that contains r. It has no hold, since every write changes the revision
+// and so ends a transaction's hold.
 func (it *item) withRecord(r record.Record) *item {
 	return &item{Record: r, key: it.key, writtenAt: it.writtenAt}
 }

@@ -19,13 +19,14 @@ import (
 //	[item]      recordID              "record"
 //	[stepLink]  recordID of the key   "step#" generation "#" recordID of the step
 //
-// It also has two sparse global indexes. They can lag behind the table, so their entries are only hints, and the store reads an
-// item consistently before it acts on it.
+// It also has two sparse global indexes. They can lag behind the table, so their entries are only hints, and
+// the store makes a consistent read of an item before acting on it.
 //
-//   - "due" has the items that need attention at a certain time; see [queue].
-//   - "unknown" has the records whose outcome is unknown, or becomes unknown when their lease expires.
+//   - "due" lists the items that need attention at a certain time; see [queue].
+//   - "unknown" lists the records whose outcome is unknown, or will be if their lease expires.
 //
-// Every write replaces all attributes that it doesn't know, so a new attribute that must survive needs a new layout version.
+// Every write drops any attributes that it doesn't know about, so a new attribute that must survive needs a new
+// layout version.
 const layoutVersion = 1
 
 const (
@@ -36,7 +37,7 @@ const (
 	stepLinkPrefix = "step#"
 )
 
-// The attributes that the table's definition or an expression refers to.
+// These are the attributes that the table's definition or an expression refers to.
 const (
 	attrPartitionKey = "pk"
 	attrSortKey      = "sk"
@@ -75,7 +76,7 @@ func (k primaryKey) attributes() attributes {
 	return attributes{attrPartitionKey: stringValue(k.partition), attrSortKey: stringValue(k.sort)}
 }
 
-// stepLinkPrefixOf returns how the sort keys of a generation's step links begin.
+// stepLinkPrefixOf returns the sort key prefix for a generation's step links.
 func stepLinkPrefixOf(generation int64) string {
 	return fmt.Sprintf("%s%d#", stepLinkPrefix, generation)
 }
@@ -86,8 +87,8 @@ type revision string
 
 func newRevision() revision { return revision(rand.Text()) }
 
-// queue is a part of the due index, ordered by time. It's spread over several partition keys, because DynamoDB limits the write
-// rate of each. Reading a queue takes a request per shard.
+// queue is a section of the due index, ordered by time. It's spread over several partition keys, because
+// DynamoDB limits each one's write rate. Reading a queue takes one request per shard.
 type queue struct {
 	name   string
 	shards uint32
@@ -98,7 +99,7 @@ var (
 	stepQueue  = queue{name: "steps", shards: 8} // links to steps that have no TTL yet
 )
 
-// resumeQueue returns the queue of a scope's jobs and resumable calls. It has fewer shards because Resume polls it.
+// resumeQueue returns the queue for a scope's jobs and resumable calls. It has fewer shards because Resume polls it.
 func resumeQueue(scope string) queue {
 	hash := sha256.Sum256([]byte(scope))
 	return queue{name: "resume#" + hex.EncodeToString(hash[:12]), shards: 4}
@@ -114,7 +115,7 @@ func (q queue) entryFor(id recordID, at record.Time) attributes {
 	return attributes{attrDueKey: stringValue(q.shardKey(shard)), attrDueAt: numberValue(at)}
 }
 
-// ttlFor returns the attributes that let DynamoDB delete an item once every process's clock has passed the given time.
+// ttlFor returns the attributes that let DynamoDB delete an item once every process's clock is past the given time.
 func (s *Store) ttlFor(at record.Time) attributes {
 	at = at.Add(epoch.Span(s.skew))
 	if at == record.Never {

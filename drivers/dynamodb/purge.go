@@ -27,7 +27,7 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	return res, err
 }
 
-// purgeQueue calls purge for the entries that are due, until it has returned true limit times.
+// purgeQueue calls purge for each due entry, stopping once it returns true limit times.
 func (s *Store) purgeQueue(ctx context.Context, q queue, limit int, purge func(context.Context, queueEntry) (bool, error)) (int, error) {
 	purged, err := collect(ctx, s.readQueue(q, 0, s.now().Now, limit), limit, func(entry queueEntry) (struct{}, bool, error) {
 		done, err := purge(ctx, entry)

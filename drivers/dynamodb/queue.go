@@ -12,7 +12,7 @@ import (
 // maxPageSize limits the entries that one request reads.
 const maxPageSize = 1000
 
-// queueEntry is an entry of the due index. It may be outdated.
+// queueEntry is an entry in the due index. It may be stale.
 type queueEntry struct {
 	key        primaryKey
 	dueAt      record.Time
@@ -49,7 +49,7 @@ func (s *Store) readQueue(q queue, from, to record.Time, pageSize int) *queueRea
 	return r
 }
 
-// next returns up to n entries, the earliest first. It returns none at the end of the queue.
+// next returns up to n entries, earliest first, or none at the end of the queue.
 func (r *queueReader) next(ctx context.Context, n int) ([]queueEntry, error) {
 	var entries []queueEntry
 	for len(entries) < min(n, maxPageSize) {

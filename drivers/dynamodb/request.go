@@ -15,15 +15,17 @@ import (
 )
 
 const (
-	// maxConflictAttempts is how often a write is sent while it collides with transactions. The SDK doesn't retry these errors.
+	// maxConflictAttempts is how many times to send a write that keeps colliding with transactions. The SDK
+	// doesn't retry these errors.
 	maxConflictAttempts = 8
-	// maxParallelRequests limits the requests of one call. It's below the number of idle connections that the SDK keeps.
+	// maxParallelRequests limits one call's concurrent requests. It's below the number of idle connections that
+	// the SDK keeps.
 	maxParallelRequests = 8
 )
 
 var retryBackoff = wait.Backoff{First: 5 * time.Millisecond, Longest: 100 * time.Millisecond}
 
-// condition is the condition of a write. The zero condition always holds.
+// condition makes a write conditional. The zero condition always holds.
 type condition struct {
 	expression *string
 	values     attributes
@@ -77,7 +79,8 @@ func (s *Store) delete(ctx context.Context, key primaryKey, c condition) (writeR
 	})
 }
 
-// write calls send, which writes one item and passes the given option to the client.
+// write calls send to write one item, retrying after conflicts. send must pass the watch option to the client,
+// so that write can tell whether a failed attempt may have been applied.
 func (s *Store) write(ctx context.Context, send func(watch func(*dynamodb.Options)) error) (writeResult, error) {
 	if err := ctx.Err(); err != nil {
 		return writeResult{}, s.requestError(ctx, err)

@@ -10,9 +10,10 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// A run that lost its hold can fail because of the duplicate that overtook it, for example on a balance that the duplicate
-// already debited. Its error would then deny an effect that happened. The function's reads aren't isolated, and DynamoDB doesn't
-// promise to report every failed condition of a commit, so a run's own error counts only if the rollback finds its holds intact.
+// A run that lost its hold can fail because of the duplicate that overtook it, for example on a balance that
+// the duplicate already debited. Its error would then deny an effect that happened. The function's reads aren't
+// isolated, and DynamoDB doesn't promise to report every failed condition in a commit, so a run's own error
+// counts only if the rollback finds its holds intact.
 
 var errOvertaken = errors.New("another call changed the record during this transaction")
 
@@ -20,7 +21,7 @@ var errOvertaken = errors.New("another call changed the record during this trans
 func (tx *transaction) confirmFailure(ctx context.Context, failure error) error {
 	conflict := tx.dropHolds(ctx, nil)
 
-	// These errors make no statement about the function's effect.
+	// These errors say nothing about the function's effect.
 	neutral := []error{ctx.Err(), driver.ErrUnknown, driver.ErrConflict, driver.ErrBusy, driver.ErrInvalid, driver.ErrTooLarge}
 	if slices.ContainsFunc(neutral, func(target error) bool { return errors.Is(failure, target) }) {
 		return nil
@@ -28,8 +29,8 @@ func (tx *transaction) confirmFailure(ctx context.Context, failure error) error 
 	return conflict
 }
 
-// dropHolds frees the held items other than those in keep, even if ctx is done. It returns [driver.ErrConflict] unless all of
-// those holds were intact. A hold that it can't drop expires.
+// dropHolds frees every held item that isn't in keep, even if ctx is done. It returns [driver.ErrConflict]
+// unless all of those holds were intact. Any hold that it can't drop expires on its own.
 func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tx.store.txRequestTimeout)
 	defer cancel()
@@ -42,7 +43,7 @@ func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) er
 	return nil
 }
 
-// takeHeldItems removes the held items other than those in keep from the transaction, and returns them.
+// takeHeldItems removes and returns the transaction's held items, except for any in keep.
 func (tx *transaction) takeHeldItems(keep map[address]*item) (taken []heldItem) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()

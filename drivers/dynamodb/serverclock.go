@@ -14,7 +14,7 @@ const (
 	dateCaching    = time.Second // how long a server may reuse a Date header
 )
 
-// clockOffset is the range in which the lead of DynamoDB's clock over this machine's must lie. It's negative if DynamoDB is behind.
+// clockOffset bounds how far DynamoDB's clock is ahead of this machine's. It's negative if DynamoDB is behind.
 type clockOffset struct{ least, most time.Duration }
 
 // clockOffsetOf compares a response's Date header with the times at which the request was sent and the response was read. A slow

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// stepLink is an item that leads from a key to the record of one of its steps. It's in the key's partition, so a consistent query
-// finds all steps of a key.
+// stepLink is an item that points from a key to one of its step records. It's in the key's partition, so a
+// consistent query finds all of the key's steps.
 type stepLink struct {
 	parent     recordID
 	generation int64
@@ -50,7 +50,7 @@ func decodeStepLink(a attributes) (stepLink, bool) {
 	return link, r.err == nil && link.primaryKey() == primaryKeyIn(a)
 }
 
-// readStepLinks returns the links of a key whose sort keys begin with the prefix.
+// readStepLinks returns the parent's links whose sort keys start with prefix.
 func (s *Store) readStepLinks(ctx context.Context, parent recordID, prefix string) ([]stepLink, error) {
 	query := dynamodb.QueryInput{
 		TableName:                 &s.table,
@@ -74,7 +74,8 @@ func (s *Store) readStepLinks(ctx context.Context, parent recordID, prefix strin
 	return links, nil
 }
 
-// setLinkLifetime rewrites a link, and reports whether it was unchanged since it was read.
+// setLinkLifetime rewrites a link with a new lifetime, unless it changed since it was read. It reports whether
+// it wrote the link.
 func (s *Store) setLinkLifetime(ctx context.Context, link stepLink, lifetime attributes) (bool, error) {
 	res, err := s.put(ctx, link.encode(lifetime), hasRevision(link.revision))
 	return res.applied, err

@@ -12,7 +12,7 @@ import (
 // The step's link is written before the step is pinned, and stays in [stepQueue] until after it's unpinned. That way, Purge finds
 // every step that was left behind, whether its key was abandoned, a process crashed, or the step finished after its key.
 
-// linkStep prepares the completion of a step. It does nothing for other records.
+// linkStep links a step to its parent key before the step is completed. It does nothing for other records.
 func (s *Store) linkStep(ctx context.Context, p *driver.CompleteParams) error {
 	if p.Step == nil {
 		return nil
@@ -32,7 +32,7 @@ func (s *Store) linkStep(ctx context.Context, p *driver.CompleteParams) error {
 	return err
 }
 
-// markHasSteps reserves a step's key for the request with the current fingerprint.
+// markHasSteps reserves a step's parent key for the request with the current fingerprint.
 func (s *Store) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	// A generation never loses the flag, so even an outdated item proves that it's set.
 	if cached := s.recent.get(of.Key); cached != nil && cached.Generation == of.Generation && cached.HasSteps {
@@ -46,7 +46,7 @@ func (s *Store) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 		}
 		return p, nil
 	})
-	return ignoreUnreadable(err) // the step had its effect, so its outcome is stored anyway
+	return ignoreUnreadable(err) // the step already took effect, so store its outcome anyway
 }
 
 // needsSteps reports whether the generation can still run. It ignores the time, because until DynamoDB deletes an expired record,

@@ -17,14 +17,14 @@ var errTransactionEnded = errs.Wrapf(driver.ErrInvalid, "idemdynamodb: transacti
 
 // transaction collects what an ExactlyOnce call and the calls nested in it will commit. It exists only in this process.
 type transaction struct {
-	store    *Store // of the outermost call, as are the next three fields
+	store    *Store // from the outermost call, as are the next three fields
 	token    driver.Token
 	lease    time.Duration
 	deadline time.Time // zero if there is none
 
-	mu   sync.Mutex // also guards the writes and records of the savepoints
+	mu   sync.Mutex // also guards the savepoints' writes and records
 	held map[address]heldItem
-	open map[*savepoint]bool // those whose functions are running
+	open map[*savepoint]bool // the savepoints whose functions are running
 }
 
 // address identifies a record in a transaction, which can span the tables of several stores.
@@ -35,7 +35,8 @@ type address struct {
 
 func (s *Store) addressOf(key driver.Key) address { return address{s.table, key} }
 
-// savepoint has the changes of one call in a transaction. It's the value of [driver.TransactionKey] in the function's context.
+// savepoint collects one call's changes within a transaction. It's the value of [driver.TransactionKey] in the
+// function's context.
 type savepoint struct {
 	tx    *transaction
 	outer *savepoint // nil for the outermost call
@@ -61,7 +62,7 @@ func (tx *transaction) newSavepoint(outer *savepoint) *savepoint {
 	return sp
 }
 
-// joinableSavepoint returns the savepoint of ctx, if the store can write in its transaction.
+// joinableSavepoint returns ctx's savepoint, and reports whether the store can write in its transaction.
 func (s *Store) joinableSavepoint(ctx context.Context) (*savepoint, bool) {
 	sp, ok := ctx.Value(driver.TransactionKey{}).(*savepoint)
 	return sp, ok && sp.JoinedBy(s)
@@ -80,7 +81,7 @@ func (sp *savepoint) Used() bool { return sp.used.Load() }
 // MarkUsed implements [driver.WatchedTransaction].
 func (sp *savepoint) MarkUsed() { sp.used.Store(true) }
 
-// whileOpen calls f with the transaction locked, unless the function of sp or a function around it has returned.
+// whileOpen calls f with the transaction locked, unless sp's function or an enclosing one already returned.
 func (sp *savepoint) whileOpen(f func() error) error {
 	sp.tx.mu.Lock()
 	defer sp.tx.mu.Unlock()
@@ -92,7 +93,7 @@ func (sp *savepoint) whileOpen(f func() error) error {
 	return f()
 }
 
-// close rejects further changes. Those that weren't merged or committed are discarded.
+// close rejects any more changes, and discards the ones that weren't merged or committed.
 func (sp *savepoint) close() {
 	sp.tx.mu.Lock()
 	defer sp.tx.mu.Unlock()
@@ -116,8 +117,8 @@ func (sp *savepoint) isWithin(other *savepoint) bool {
 // claimPlan is the decision on a claim in a transaction. Its item is nil unless the claim is granted.
 type claimPlan = plan[driver.ClaimResult]
 
-// decideClaim decides a claim as the savepoint sees the key. If the claim is granted, the item is held. The caller has locked
-// the transaction.
+// decideClaim decides a claim based on the savepoint's view of the key. If the claim is granted, the item is
+// held. The caller must hold the transaction's lock.
 func (sp *savepoint) decideClaim(ctx context.Context, s *Store, p *driver.ClaimParams) (claimPlan, error) {
 	at := s.addressOf(p.Key)
 	for other := range sp.tx.open {

@@ -14,13 +14,13 @@ const (
 	immediateUpdateAttempts = 3 // later attempts pause first
 )
 
-// plan is what a rule decides about an item.
+// plan is a rule's decision about an item.
 type plan[Answer any] struct {
 	answer Answer
 	next   *item // must be stored before the answer is valid; nil if nothing changes
 }
 
-// rule decides about an item without modifying it. It may be called several times, and with an outdated item.
+// rule decides what to do with an item, without modifying it. It may be called several times, and with a stale item.
 type rule[Answer any] func(it *item, c record.Clock) (plan[Answer], error)
 
 func planFrom[Answer any](it *item, res record.Result[Answer]) plan[Answer] {
@@ -30,12 +30,13 @@ func planFrom[Answer any](it *item, res record.Result[Answer]) plan[Answer] {
 	return plan[Answer]{answer: res.Answer, next: it.withRecord(res.Record)}
 }
 
-// update applies a rule to the item of a key as one atomic step. It returns the rule's answer and the item as it is afterward.
+// update atomically applies a rule to a key's item. It returns the rule's result and the item's new state.
 func update[Answer any](ctx context.Context, s *Store, key driver.Key, decide rule[Answer]) (Answer, item, error) {
 	return updateFromGuess(ctx, s, key, s.guess(key, nil), decide)
 }
 
-// guess returns what the item of a key probably is, or nil if it should be read. It returns fallback for an unfamiliar key.
+// guess returns a key's probable item, or nil if it should be read instead. For an unfamiliar key, it returns
+// fallback.
 func (s *Store) guess(key driver.Key, fallback *item) *item {
 	cached := s.recent.get(key)
 	switch {
@@ -47,8 +48,8 @@ func (s *Store) guess(key driver.Key, fallback *item) *item {
 	return cached
 }
 
-// updateFromGuess is like [update], but skips the first read unless guess is nil. A guess never decides the answer: either a
-// conditional write confirms it, or the rule is applied again to the stored item.
+// updateFromGuess is like [update], but skips the first read unless guess is nil. A guess never decides the
+// result on its own. Either a conditional write confirms it, or the rule is applied again to the stored item.
 func updateFromGuess[Answer any](ctx context.Context, s *Store, key driver.Key, guess *item, decide rule[Answer]) (Answer, item, error) {
 	var none Answer
 
