@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// agenda is a heap of entries of one scope. The entry with the earliest ResumeAt is its root.
+// agenda is a heap of one scope's entries, with the earliest ResumeAt at the root.
 type agenda struct {
 	byResumeAt []*entry
 	heapIndex  map[*entry]int // each entry's index in byResumeAt; a field of entry would put entry in a larger size class
@@ -16,7 +16,7 @@ type agenda struct {
 
 func newAgenda() *agenda { return &agenda{heapIndex: make(map[*entry]int)} }
 
-// addPending adds an entry to the agenda of its scope, if it has a ResumeAt.
+// addPending adds an entry to its scope's agenda, if it has a ResumeAt.
 func (s *Store) addPending(e *entry) {
 	if e.ResumeAt == 0 {
 		return
@@ -27,7 +27,7 @@ func (s *Store) addPending(e *entry) {
 	heap.Push(s.pending[e.scope], e)
 }
 
-// dropPending undoes addPending. Call it before the ResumeAt of the entry changes.
+// dropPending undoes addPending. Call it before changing the entry's ResumeAt.
 func (s *Store) dropPending(e *entry) {
 	if e.ResumeAt == 0 {
 		return
@@ -39,7 +39,8 @@ func (s *Store) dropPending(e *entry) {
 	}
 }
 
-// earliestFirst yields the entries, the earliest first. It visits only the entries that it yields, and their children in the heap.
+// earliestFirst yields the entries in ResumeAt order. It visits only the entries that it yields and their
+// children in the heap.
 func (a *agenda) earliestFirst(yield func(*entry) bool) {
 	next := newAgenda()
 	heap.Push(next, a.byResumeAt[0])
@@ -57,7 +58,7 @@ func (a *agenda) earliestFirst(yield func(*entry) bool) {
 	}
 }
 
-// countPending returns the number of the entries that are pending, and the age of the oldest.
+// countPending returns the number of pending entries and the oldest one's age.
 func (a *agenda) countPending(c record.Clock) (total int, oldest time.Duration) {
 	for _, e := range a.byResumeAt {
 		if e.Pending(c) {

@@ -8,14 +8,14 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// step is a finished step of a key.
+// step is one of a key's finished steps.
 type step struct {
-	key  driver.Key // of the step's record
+	key  driver.Key // the step's own key
 	name string
 }
 
-// findUnfinishedParent returns the entry of the key that a step belongs to. It returns nil if of is nil, or if the generation of
-// the step has ended.
+// findUnfinishedParent returns the entry for the key that a step belongs to. It returns nil if of is nil or the
+// step's generation is over.
 func (s *Store) findUnfinishedParent(of *driver.StepOf, c record.Clock) *entry {
 	if of == nil {
 		return nil
@@ -27,15 +27,15 @@ func (s *Store) findUnfinishedParent(of *driver.StepOf, c record.Clock) *entry {
 	return parent
 }
 
-// addStep adds a finished step to a key. A step whose first outcome was corrected is added twice, and the name that was added last
-// is used.
+// addStep adds a finished step to a key. If a step's first outcome was corrected, the step is added twice, and
+// the later name wins.
 func (s *Store) addStep(parent *entry, st step, c record.Clock) {
 	s.steps[parent] = append(s.steps[parent], st)
 	parent.HasSteps = true
 	s.enqueue(parent, c)
 }
 
-// unpinSteps lets the steps of a key expire.
+// unpinSteps lets a key's steps expire.
 func (s *Store) unpinSteps(parent *entry, c record.Clock) {
 	if !parent.HasSteps {
 		return
@@ -55,7 +55,7 @@ func (s *Store) unpinSteps(parent *entry, c record.Clock) {
 	}
 }
 
-// dropSteps lets the steps of a key expire, and deletes the key's list of steps. It is called when their generation has ended.
+// dropSteps lets a key's steps expire and deletes its list of them. It's called when their generation ends.
 func (s *Store) dropSteps(parent *entry, c record.Clock) {
 	if !parent.HasSteps {
 		return
@@ -65,7 +65,7 @@ func (s *Store) dropSteps(parent *entry, c record.Clock) {
 	parent.HasSteps = false
 }
 
-// eraseSteps deletes the records of the steps of a key.
+// eraseSteps deletes a key's step records.
 func (s *Store) eraseSteps(parent *entry, c record.Clock) {
 	for _, st := range s.steps[parent] {
 		if e := s.find(st.key); e != nil {
