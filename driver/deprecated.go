@@ -2,14 +2,14 @@ package driver
 
 import "context"
 
-// Watcher reports changes of a record.
+// Watcher reports changes to a record.
 //
 // Deprecated: waiting calls poll, so the engine does not use it.
 type Watcher interface {
 	Watch(ctx context.Context, p WatchParams) (WatchResult, error)
 }
 
-// WatchParams are the parameters of a method of [Watcher].
+// WatchParams are the parameters for [Watcher]'s Watch method.
 //
 // Deprecated: see [Watcher].
 type WatchParams struct {
@@ -17,7 +17,7 @@ type WatchParams struct {
 	Changed func()
 }
 
-// WatchResult is the result of a method of [Watcher].
+// WatchResult is the result of [Watcher]'s Watch method.
 //
 // Deprecated: see [Watcher].
 type WatchResult struct {
@@ -31,14 +31,14 @@ type Classifier interface {
 	Classify(p ClassifyParams) ClassifyResult
 }
 
-// ClassifyParams are the parameters of a method of [Classifier].
+// ClassifyParams are the parameters for [Classifier]'s Classify method.
 //
 // Deprecated: see [Classifier].
 type ClassifyParams struct {
 	Err error
 }
 
-// ClassifyResult is the result of a method of [Classifier].
+// ClassifyResult is the result of [Classifier]'s Classify method.
 //
 // Deprecated: see [Classifier].
 type ClassifyResult struct {
@@ -52,7 +52,7 @@ type Announcer interface {
 	Announce(ctx context.Context, p AnnounceParams) (AnnounceResult, error)
 }
 
-// AnnounceParams are the parameters of a method of [Announcer].
+// AnnounceParams are the parameters for [Announcer]'s Announce method.
 //
 // Deprecated: see [Announcer].
 type AnnounceParams struct {
@@ -60,7 +60,7 @@ type AnnounceParams struct {
 	Missed   func()
 }
 
-// AnnounceResult is the result of a method of [Announcer].
+// AnnounceResult is the result of [Announcer]'s Announce method.
 //
 // Deprecated: see [Announcer].
 type AnnounceResult struct {
@@ -74,14 +74,14 @@ type BatchClaimer interface {
 	ClaimBatch(ctx context.Context, p ClaimBatchParams) (ClaimBatchResult, error)
 }
 
-// ClaimBatchParams are the parameters of a method of [BatchClaimer].
+// ClaimBatchParams are the parameters for [BatchClaimer]'s ClaimBatch method.
 //
 // Deprecated: see [BatchClaimer].
 type ClaimBatchParams struct {
 	Claims []ClaimParams
 }
 
-// ClaimBatchResult is the result of a method of [BatchClaimer].
+// ClaimBatchResult is the result of [BatchClaimer]'s ClaimBatch method.
 //
 // Deprecated: see [BatchClaimer].
 type ClaimBatchResult struct {
@@ -103,14 +103,14 @@ type BatchCompleter interface {
 	CompleteBatch(ctx context.Context, p CompleteBatchParams) (CompleteBatchResult, error)
 }
 
-// CompleteBatchParams are the parameters of a method of [BatchCompleter].
+// CompleteBatchParams are the parameters for [BatchCompleter]'s CompleteBatch method.
 //
 // Deprecated: see [BatchCompleter].
 type CompleteBatchParams struct {
 	Completions []CompleteParams
 }
 
-// CompleteBatchResult is the result of a method of [BatchCompleter].
+// CompleteBatchResult is the result of [BatchCompleter]'s CompleteBatch method.
 //
 // Deprecated: see [BatchCompleter].
 type CompleteBatchResult struct {
@@ -132,14 +132,14 @@ type BatchRenewer interface {
 	RenewBatch(ctx context.Context, p RenewBatchParams) (RenewBatchResult, error)
 }
 
-// RenewBatchParams are the parameters of a method of [BatchRenewer].
+// RenewBatchParams are the parameters for [BatchRenewer]'s RenewBatch method.
 //
 // Deprecated: see [BatchRenewer].
 type RenewBatchParams struct {
 	Renewals []RenewParams
 }
 
-// RenewBatchResult is the result of a method of [BatchRenewer].
+// RenewBatchResult is the result of [BatchRenewer]'s RenewBatch method.
 //
 // Deprecated: see [BatchRenewer].
 type RenewBatchResult struct {

@@ -14,10 +14,10 @@ type TransactionFinder interface {
 	FindTransaction(ctx context.Context) context.Context
 }
 
-// txHiderKey is the context key of the innermost hider.
+// txHiderKey is the context key for the innermost hider.
 type txHiderKey struct{}
 
-// txHider is an element of the list of hiders in a context.
+// txHider is one link in a context's list of hiders.
 type txHider struct {
 	hide  func(context.Context) context.Context
 	outer *txHider
