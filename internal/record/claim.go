@@ -6,10 +6,11 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Claim is the rule of [driver.Driver.Claim]. It changes the record only if it grants a claim for the first time. If the
-// Generation of the changed record is new, the steps of the former one are not needed any more.
+// Claim decides whether a claim is granted, following the contract of [driver.Driver.Claim]. It changes the
+// record only the first time it grants a claim. If the changed record has a new Generation, the previous
+// generation's steps are no longer needed.
 //
-// The cases are those of "The decisions of a claim" in package driver. The first one that fits applies.
+// The cases follow "The decisions of a claim" in package driver, and the first one that matches applies.
 func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult], err error) {
 	state, _ := r.StateAt(c)
 	own := r.Token == p.Token
@@ -19,12 +20,12 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 	case r.hasNewerFormatThan(p.Format):
 		return res, driver.ErrNewerFormat
 
-	// The claim was sent before.
+	// The same claim is being resent.
 	case own && r.State == driver.StateClaimed:
 		decision = driver.DecisionClaimed
 	case own && r.State == driver.StateReleased:
 		return res, driver.ErrLost
-	// Replay even if the outcome has expired. Otherwise a committed transaction would run again.
+	// Replay even if the outcome expired. Otherwise, a committed transaction would run again.
 	case own && r.State == driver.StateCompleted:
 		decision = driver.DecisionCompleted
 
@@ -41,7 +42,7 @@ func Claim(r Record, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimRes
 	case state == driver.StateUncertain:
 		return Grant(r, state, p, c), nil
 
-	// The key was released, or its lease has expired.
+	// The key was released, or its lease expired.
 	case r.hasOtherInput(p), r.reservedForOtherRequest(p, c):
 		decision = driver.DecisionInFlight
 	default:
@@ -58,7 +59,8 @@ func (r *Record) hasOtherInput(p *driver.ClaimParams) bool {
 	return p.SameInput && r.Input() != nil && !bytes.Equal(r.Input(), p.Input)
 }
 
-// reservedForOtherRequest reports whether a key that nobody holds still belongs to a request with another fingerprint.
+// reservedForOtherRequest reports whether a key that no one holds still belongs to a request with a different
+// fingerprint.
 func (r *Record) reservedForOtherRequest(p *driver.ClaimParams, c Clock) bool {
 	if driver.SameFingerprint(r.Fingerprint, p.Fingerprint) {
 		return false
@@ -66,12 +68,12 @@ func (r *Record) reservedForOtherRequest(p *driver.ClaimParams, c Clock) bool {
 	return r.HalfDone() || !c.Reached(r.ReservedUntil(c))
 }
 
-// ReservedUntil returns until when a key that was released, or whose lease has expired, belongs to its request, although
-// it is not [Record.HalfDone]. It uses only the unit of the clock.
+// ReservedUntil returns when a key stops being reserved for its request after a release or an expired lease. It
+// applies only to records that aren't [Record.HalfDone], and uses only the clock's unit.
 func (r *Record) ReservedUntil(c Clock) Time { return r.End.Add(c.Span(driver.FenceMemory)) }
 
-// Grant makes the claim the owner of a record that is in the given state. It is the second half of [Claim], for a store
-// that grants a claim later than it was decided.
+// Grant makes the claim the owner of a record that's in the given state. It's the second half of [Claim], for
+// stores that grant a claim some time after deciding it.
 func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
 	fence := max(r.Fence+1, c.minFence())
 	if state == Free {
@@ -111,7 +113,7 @@ func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Re
 	return res
 }
 
-// claimResult describes the record to a claim that gets the given decision.
+// claimResult describes the record to a claim that receives the given decision.
 func (r *Record) claimResult(d driver.Decision, c Clock) (res driver.ClaimResult) {
 	res.Decision = d
 	res.Fence = r.Fence

@@ -7,7 +7,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Time is a time by the store's clock, in units of that clock since 1970.
+// Time is a moment on the store's clock, counted in that clock's units since 1970.
 type Time int64
 
 // Span is a duration in units of the store's clock.
@@ -16,7 +16,7 @@ type Span int64
 const (
 	// Never is a time that no clock reaches.
 	Never Time = math.MaxInt64
-	// Forever is the span of [driver.RetainForever].
+	// Forever is [driver.RetainForever] as a Span.
 	Forever Span = math.MaxInt64
 )
 
@@ -28,17 +28,19 @@ func (t Time) Add(s Span) Time {
 	return t + Time(s)
 }
 
-// Clock is a reading of the store's clock. Records count in its unit, so a driver stores their numbers as they are.
+// Clock is a reading of the store's clock. Records use the same unit, so a driver can store their numbers
+// without converting them.
 type Clock struct {
 	Now  Time
 	Unit time.Duration // above 0, and the same for all records of a store
 
-	// Tick is 0, or the multiple of Unit by which the clock advances. If Tick is set, a time counts as reached only when the clock
-	// shows a later time. So a lease that began late in a tick is not too short.
+	// Tick is the step by which the clock advances, as a multiple of Unit, or 0. If it's set, a time counts as
+	// reached only once the clock shows a later one, so that a lease that started late in a tick isn't cut
+	// short.
 	Tick time.Duration
 }
 
-// Span converts a duration, and rounds it up.
+// Span converts a duration to the clock's units, rounding up.
 func (c Clock) Span(d time.Duration) Span {
 	if c.Unit == time.Nanosecond { // spares the memory driver the divisions
 		return Span(max(d, 0))
@@ -50,13 +52,13 @@ func (c Clock) Span(d time.Duration) Span {
 	return Span(max(d, 0)) / Span(c.Unit)
 }
 
-// Duration converts a span.
+// Duration converts a span to a [time.Duration].
 func (c Clock) Duration(s Span) time.Duration { return c.Between(0, Time(s)) }
 
-// Date converts a time.
+// Date converts t to a [time.Time] in UTC.
 func (c Clock) Date(t Time) time.Time { return time.Unix(0, int64(t)*int64(c.Unit)).UTC() }
 
-// TimeOf converts a date, and rounds it up. It returns 0 for the zero date.
+// TimeOf converts a date to the clock's units, rounding up. It returns 0 for the zero date.
 func (c Clock) TimeOf(date time.Time) Time {
 	if date.IsZero() {
 		return 0
@@ -64,8 +66,8 @@ func (c Clock) TimeOf(date time.Time) Time {
 	return Time((date.UnixNano() + int64(c.Unit) - 1) / int64(c.Unit))
 }
 
-// Between returns the duration from one time to another. It is 0 if the second time is the earlier one, and
-// [driver.RetainForever] if it is [Never] or too far away.
+// Between returns the duration from one time to another. It returns 0 if to is the earlier one, and
+// [driver.RetainForever] if to is [Never] or too far away.
 func (c Clock) Between(from, to Time) time.Duration {
 	units := int64(to - from)
 	switch {
@@ -79,10 +81,10 @@ func (c Clock) Between(from, to Time) time.Duration {
 	return time.Duration(units * int64(c.Unit))
 }
 
-// Reached reports whether the time t has come.
+// Reached reports whether the clock has reached t, allowing for Tick.
 func (c Clock) Reached(t Time) bool { return c.Now > t || c.Now == t && c.Tick == 0 }
 
-// Left returns the duration until t, or 0 if t has come.
+// Left returns the time remaining until t, or 0 once t is reached.
 func (c Clock) Left(t Time) time.Duration {
 	if c.Reached(t) {
 		return 0
@@ -93,15 +95,16 @@ func (c Clock) Left(t Time) time.Duration {
 // after returns the time that is d from now.
 func (c Clock) after(d time.Duration) Time { return c.Now.Add(c.Span(d)) }
 
-// leaseEnd returns the end of a lease that begins now. It never returns [Never], even for the longest lease.
+// leaseEnd returns the end of a lease that starts now. It never returns [Never], even for the longest lease.
 func (c Clock) leaseEnd(lease time.Duration) Time {
 	return c.after(min(lease, driver.RetainForever-time.Second))
 }
 
-// minFence returns the lowest fence that a claim can get now: the time in µs.
+// minFence returns the lowest fence that a claim can receive now, which is the current time in µs.
 func (c Clock) minFence() int64 { return int64(c.Now) * int64(c.Unit) / int64(time.Microsecond) }
 
-// Age returns the time since a generation began. The number of a generation is a fence, which follows the clock.
+// Age returns the time since a generation started. This works because a generation's number is a fence, and
+// fences follow the clock.
 func (c Clock) Age(generation int64) time.Duration {
 	return c.Between(Time(generation*int64(time.Microsecond)/int64(c.Unit)), c.Now)
 }

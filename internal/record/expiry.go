@@ -6,7 +6,7 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Time changes the state of a record without a write:
+// A record's state changes over time, even without a write:
 //
 //	                      End             + Retention     + Tombstone
 //	                      |               |               |
@@ -16,11 +16,11 @@ import (
 //	                      | completed     | expired       | free
 //	                      | released      | free
 
-// Free is the state of a key that has no record, or whose record has outlived its retention and its tombstone.
+// Free is the state of a key that has no record, or whose record outlived both its retention and its tombstone.
 const Free driver.State = 0
 
-// StateAt returns the state of the record at the given time, and the end of that state. For StateClaimed, that is the
-// end of the lease, even if it has passed.
+// StateAt returns the record's state at the given time, and when that state ends. For StateClaimed, that's the
+// end of the lease, even if it's in the past.
 func (r *Record) StateAt(c Clock) (state driver.State, until Time) {
 	if r.State == driver.StateClaimed && (!c.Reached(r.End) || r.OnLapse == driver.TakeOver) {
 		return driver.StateClaimed, r.End
@@ -39,7 +39,7 @@ func (r *Record) StateAt(c Clock) (state driver.State, until Time) {
 	return r.State, retained
 }
 
-// retainedUntil returns the end of the retention.
+// retainedUntil returns when the retention ends, which is never for a pinned step.
 func (r *Record) retainedUntil() Time {
 	if r.Pinned {
 		return Never
@@ -50,7 +50,7 @@ func (r *Record) retainedUntil() Time {
 // Forgotten reports whether the record only remembers a fence, after [driver.ResolveForget].
 func (r *Record) Forgotten() bool { return r.State == driver.StateReleased && r.Retention <= 0 }
 
-// leaseLeft returns what is left of the lease, or 0 if the record has none.
+// leaseLeft returns the time left on the lease, or 0 if the record has none.
 func (r *Record) leaseLeft(c Clock) time.Duration {
 	if r.State != driver.StateClaimed {
 		return 0
@@ -58,7 +58,7 @@ func (r *Record) leaseLeft(c Clock) time.Duration {
 	return c.Left(r.End)
 }
 
-// DeleteAt returns when the record may be deleted, or [Never]. It uses only the unit of the clock.
+// DeleteAt returns when the record may be deleted, or [Never]. It uses only the clock's unit.
 func (r *Record) DeleteAt(c Clock) Time {
 	resumable := r.State == driver.StateClaimed && r.OnLapse == driver.TakeOver && r.Input() != nil
 	if resumable {
@@ -76,8 +76,8 @@ func (r *Record) EraseAt() Time {
 	return r.retainedUntil()
 }
 
-// Erase removes an outcome whose retention is over. The answer is false if the record is in a state other than
-// StateExpired and [Free].
+// Erase removes an outcome whose retention is over. Its Answer is false unless the record is in StateExpired or
+// [Free].
 func Erase(r Record, c Clock) Result[bool] {
 	state, _ := r.StateAt(c)
 	if state != Free && state != driver.StateExpired {

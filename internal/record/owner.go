@@ -6,11 +6,12 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// The owner of a record is whoever has its token. The end of the lease does not matter to the rules in this file: an
-// owner may go on until another claim or [Resolve] has replaced the token.
+// A record's owner is whoever has its token. The rules in this file ignore lease expiry, because an owner may
+// continue until another claim or [Resolve] replaces the token.
 
-// Complete is the rule of [driver.Driver.Complete]. If p.Step is set, the record becomes Pinned. A record that gets an
-// outcome does not need its steps any more.
+// Complete stores an owner's outcome, or marks it as unknown, following the contract of
+// [driver.Driver.Complete]. If p.Step is set, the record becomes Pinned. Once a record has an outcome, it no
+// longer needs its steps.
 func Complete(r Record, p *driver.CompleteParams, c Clock) (res Result[driver.CompleteResult], err error) {
 	switch {
 	case r.Token != p.Token, r.State == driver.StateReleased:
@@ -49,7 +50,7 @@ func (r *Record) complete(p *driver.CompleteParams, c Clock) {
 	r.setUnfinished(p.Unfinished)
 }
 
-// Release is the rule of [driver.Driver.Release].
+// Release gives up an owner's claim without an outcome, following the contract of [driver.Driver.Release].
 func Release(r Record, p *driver.ReleaseParams, c Clock) (res Result[driver.ReleaseResult], err error) {
 	switch {
 	case r.Token == p.Token && r.State == driver.StateReleased:
@@ -59,7 +60,7 @@ func Release(r Record, p *driver.ReleaseParams, c Clock) (res Result[driver.Rele
 	}
 
 	unfinished := p.Unfinished
-	if p.NotBegun { // the key is as it was before the claim
+	if p.NotBegun { // restore the key to how it was before the claim
 		r.Attempt--
 		unfinished = unfinished || r.TookOver
 	} else {
@@ -87,8 +88,8 @@ func (r *Record) release(keep time.Duration, unfinished bool, c Clock) {
 	r.setUnfinished(true)
 }
 
-// Renew is the rule of [driver.Driver.Renew]. The result is Changed even if the lease was long enough, because only a
-// write proves that the record was the latest.
+// Renew extends an owner's lease, following the contract of [driver.Driver.Renew]. The result is Changed even
+// if the lease was already long enough, because only a write proves that the record was current.
 func Renew(r Record, p *driver.RenewParams, c Clock) (res Result[driver.RenewResult], err error) {
 	if r.Token != p.Token || r.State != driver.StateClaimed {
 		return res, driver.ErrLost

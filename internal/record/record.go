@@ -1,18 +1,18 @@
-// Package record has the rules of an idempotency record, for the drivers that decide in Go.
+// Package record implements the rules for an idempotency record, for drivers that make their decisions in Go.
 //
-// Each rule is a pure function. It takes the record of a key, the parameters of a method of package driver and the
-// time. It returns a [Result]: the answer of the method, and the record that the key has afterwards. The rules are
-// [Claim], [Complete], [Release], [Renew], [Resolve], [Erase] and [Postpone].
+// Each rule is a pure function that takes a key's record, a driver method's parameters, and the time. Its
+// [Result] holds what the method should return and the key's updated record. The rules are [Claim], [Complete],
+// [Release], [Renew], [Resolve], [Erase], and [Postpone].
 //
 // A driver does the rest:
 //
 //   - It validates the parameters.
-//   - It reads the record and its clock, and stores the changed record, as one atomic step.
-//   - It finds the records whose time has come; see [Record.DeleteAt], [Record.EraseAt] and [Record.Due].
-//   - It links a key and its steps, which are several records; see [Record.KeepsSteps].
+//   - It reads the record and its clock, and stores the changed record, in one atomic step.
+//   - It finds the records that are due; see [Record.DeleteAt], [Record.EraseAt], and [Record.Due].
+//   - It links a key to its steps, which are separate records; see [Record.KeepsSteps].
 //
-// The Lua scripts of Redis and the SQL statements repeat some of these rules, to decide in one round trip. The models of
-// package conformance repeat them on purpose, and must not import this package.
+// The Redis Lua scripts and the SQL statements duplicate some of these rules so that they can decide in one
+// round trip. The models in package conformance duplicate them on purpose, and must not import this package.
 package record
 
 import (
@@ -24,9 +24,9 @@ import (
 // Record is what a store keeps for a key. The zero Record stands for a key that has none. Each driver encodes the
 // fields in its own format. No function modifies the bytes of Fingerprint or Payload.
 //
-// The memory driver holds many of these, so the small fields stand together.
+// The memory driver holds many of these, so the small fields are grouped together.
 type Record struct {
-	Token      driver.Token // of the last claim; zero after [Resolve] has ended that claim
+	Token      driver.Token // from the last claim; zero once [Resolve] ends that claim
 	Fence      int64
 	Generation int64
 	Attempt    int32
@@ -34,17 +34,17 @@ type Record struct {
 
 	Owner       string
 	Fingerprint []byte
-	// Payload is the outcome if State is StateCompleted, and otherwise the input of a function that can be resumed. It
-	// is empty if there is no input, or if the outcome was erased.
+	// Payload is the outcome if State is StateCompleted, and otherwise a resumable function's input. It's empty
+	// if there's no input or the outcome was erased.
 	Payload []byte
 
 	ClaimedAt Time
-	// End is the end of the lease if State is StateClaimed, and otherwise the time at which the claim ended. The
-	// retention begins at End, and the tombstone after the retention.
+	// End is when the lease expires if State is StateClaimed, and otherwise when the claim ended. The retention
+	// starts at End, and the tombstone follows the retention.
 	End       Time
 	Retention Span // for a released record, how long it is kept
 	Tombstone Span
-	ResumeAt  Time // from when [driver.Resumer.Unfinished] returns the key; 0 if it does not
+	ResumeAt  Time // when [driver.Resumer.Unfinished] starts returning the key, or 0 if it won't
 
 	State     driver.State // as last written, so never StateExpired; see [Record.StateAt]
 	Guarantee driver.Guarantee
@@ -54,10 +54,10 @@ type Record struct {
 	StepsKept bool // see [driver.ClaimResult]
 	Resolved  bool // see [driver.UnfinishedKey]
 
-	// HasSteps means that a step of this generation has finished. The driver sets it.
+	// HasSteps means that one of this generation's steps finished. The driver sets it.
 	HasSteps bool
-	// Pinned means that the record is that of a finished step, and does not expire. [Complete] sets it. The driver clears
-	// it, or deletes the record, when the step is not needed any more.
+	// Pinned means that the record belongs to a finished step and doesn't expire. [Complete] sets it. Once the
+	// step is no longer needed, the driver clears it or deletes the record.
 	Pinned bool
 }
 
@@ -69,8 +69,8 @@ type Result[Answer any] struct {
 	Record  Record // zero unless Changed is true
 }
 
-// Valid reports whether the record has all that its state needs. A driver returns [driver.ErrCorrupt] for a stored
-// record that is not valid.
+// Valid reports whether the record has every field that its state requires. A driver returns
+// [driver.ErrCorrupt] for a stored record that isn't valid.
 func (r *Record) Valid() bool {
 	if r.Format < 1 || r.Fence <= 0 || r.End <= 0 || r.Retention < 0 || r.Tombstone < 0 {
 		return false
@@ -85,7 +85,7 @@ func (r *Record) Valid() bool {
 	}
 }
 
-// Input returns the input of the function, or nil if the record has none.
+// Input returns the function's input, or nil if the record has none.
 func (r *Record) Input() []byte {
 	if r.State == driver.StateCompleted || len(r.Payload) == 0 {
 		return nil
@@ -101,8 +101,8 @@ func (r *Record) Outcome() []byte {
 	return r.Payload
 }
 
-// HalfDone reports whether the record has no outcome, but an input or a finished step. Only its own request can continue
-// such a record.
+// HalfDone reports whether the record has an input or a finished step, but no outcome. Only its own request can
+// continue such a record.
 func (r *Record) HalfDone() bool {
 	return r.State != driver.StateCompleted && (r.HasSteps || len(r.Payload) > 0)
 }
@@ -110,5 +110,5 @@ func (r *Record) HalfDone() bool {
 // hasNewerFormatThan reports whether a call with the given format must leave the record alone.
 func (r *Record) hasNewerFormatThan(format int) bool { return int(r.Format) > format }
 
-// Clamp converts a number to the type of Attempt and Format. It returns the nearest number that fits.
+// Clamp converts n to the int32 used by Attempt and Format, returning the nearest value that fits.
 func Clamp[N int | int64](n N) int32 { return int32(max(min(n, math.MaxInt32), math.MinInt32)) }

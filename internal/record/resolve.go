@@ -2,7 +2,7 @@ package record
 
 import "github.com/idem-go/idem/driver"
 
-// Show describes the record of the key k as it is now. It returns false if the key is [Free].
+// Show describes the record's current state for operators, under the key k. It returns false if the key is [Free].
 func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 	state, until := r.StateAt(c)
 	if state == Free {
@@ -39,11 +39,11 @@ func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 	return shown, true
 }
 
-// Resolve is the rule of [driver.Resolver.Resolve] for a record that can be read. [driver.ResolveDiscard] applies to no
-// such record.
+// Resolve applies an operator's action to a readable record, following the contract of
+// [driver.Resolver.Resolve]. [driver.ResolveDiscard] never applies to a readable record.
 //
-// If eraseSteps is true, the driver stores the record first. Then it deletes the finished steps of the key whose
-// generation is not above the record's Fence.
+// If eraseSteps is true, the driver stores the record first, and then deletes the key's finished steps from
+// every generation up to and including the record's Fence.
 func Resolve(r Record, p *driver.ResolveParams, c Clock) (res Result[driver.ResolveResult], eraseSteps bool, err error) {
 	state, _ := r.StateAt(c)
 	switch {
@@ -55,7 +55,7 @@ func Resolve(r Record, p *driver.ResolveParams, c Clock) (res Result[driver.Reso
 		res.Changed = erased.Changed
 		res.Record = erased.Record
 		return res, state == Free && r.State != Free, nil
-	case state == Free: // an earlier call may have forgotten the key, and then have failed to erase its steps
+	case state == Free: // an earlier call may have forgotten the key but failed to erase its steps
 		return res, p.Action == driver.ResolveForget && r.State != Free, nil
 	case r.Fence != p.Fence, !p.AppliesTo(state), r.leaseLeft(c) > 0:
 		res.Answer = driver.ResolveResult{State: state, Fence: r.Fence, LeaseLeft: r.leaseLeft(c)}
@@ -69,7 +69,7 @@ func Resolve(r Record, p *driver.ResolveParams, c Clock) (res Result[driver.Reso
 	return res, p.Action == driver.ResolveForget, nil
 }
 
-// resolve applies the action.
+// resolve makes the change that the action calls for. Resolve already checked that it applies.
 func (r *Record) resolve(p *driver.ResolveParams, c Clock) {
 	if p.Action == driver.ResolveRetain {
 		r.Retention = max(r.Retention, c.Span(c.Between(r.End, c.after(p.Retention))))
@@ -93,11 +93,12 @@ func (r *Record) resolve(p *driver.ResolveParams, c Clock) {
 		r.release(p.Retention, true, c)
 	case driver.ResolveForget:
 		r.forget(c)
-	case driver.ResolveRetain, driver.ResolveErase, driver.ResolveDiscard: // these do not get here
+	case driver.ResolveRetain, driver.ResolveErase, driver.ResolveDiscard: // handled earlier
 	}
 }
 
-// forget leaves a released record without a retention. The key is free at once, and the next claim gets a higher fence.
+// forget leaves a released record without a retention. The key is free immediately, but the next claim still
+// receives a higher fence.
 func (r *Record) forget(c Clock) {
 	*r = Record{State: driver.StateReleased, Fence: r.Fence, Format: r.Format, End: c.Now}
 }

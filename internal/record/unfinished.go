@@ -2,7 +2,7 @@ package record
 
 import "github.com/idem-go/idem/driver"
 
-// setUnfinished sets whether the key is unfinished from r.End on. A key without an input is never unfinished.
+// setUnfinished sets whether the key becomes unfinished at r.End. A key without an input is never unfinished.
 func (r *Record) setUnfinished(unfinished bool) {
 	r.ResumeAt = 0
 	if unfinished && r.Input() != nil {
@@ -10,16 +10,16 @@ func (r *Record) setUnfinished(unfinished bool) {
 	}
 }
 
-// Pending reports whether the key counts for [driver.UnfinishedResult.Total]: it is due, postponed or running.
+// Pending reports whether the key counts toward [driver.UnfinishedResult.Total] by being due, postponed, or running.
 func (r *Record) Pending(c Clock) bool {
 	state, _ := r.StateAt(c)
 	return r.ResumeAt != 0 && state != Free
 }
 
-// Due reports whether [driver.Resumer.Unfinished] returns the key now. It returns the keys in the order of ResumeAt.
+// Due reports whether [driver.Resumer.Unfinished] should return the key now. That method orders keys by ResumeAt.
 func (r *Record) Due(c Clock) bool { return r.Pending(c) && c.Reached(r.ResumeAt) }
 
-// ShowUnfinished describes the record of the key k, which is due.
+// ShowUnfinished describes a due record, under the key k, for [driver.Resumer.Unfinished].
 func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
 	shown, _ := r.Show(k, c)
 	return driver.UnfinishedKey{
@@ -33,7 +33,7 @@ func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
 	}
 }
 
-// Inspect is the rule of [driver.Inspector.Inspect].
+// Inspect describes the record, following the contract of [driver.Inspector.Inspect].
 func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectResult) {
 	res.Record, res.Found = r.Show(p.Key, c)
 	if p.Unfinished && res.Record.State == driver.StateUncertain {
@@ -51,7 +51,7 @@ func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectRe
 	return res
 }
 
-// Postpone is the rule of [driver.Resumer.Postpone].
+// Postpone delays when a due key is next resumed, following the contract of [driver.Resumer.Postpone].
 func Postpone(r Record, p *driver.PostponeParams, c Clock) (res Result[driver.PostponeResult]) {
 	if !r.Due(c) || r.Fence != p.Fence || r.hasNewerFormatThan(p.Format) {
 		return res
@@ -61,7 +61,7 @@ func Postpone(r Record, p *driver.PostponeParams, c Clock) (res Result[driver.Po
 	return Result[driver.PostponeResult]{Answer: driver.PostponeResult{Postponed: true}, Changed: true, Record: r}
 }
 
-// Scheduling returns the release with which [driver.Scheduler.Schedule] ends its claim, if [Claim] has granted it.
+// Scheduling returns the release that [driver.Scheduler.Schedule] sends to end its claim, once [Claim] grants it.
 func Scheduling(p *driver.ClaimParams) *driver.ReleaseParams {
 	return &driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true}
 }
