@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// amqpKind recognises a reply code of AMQP 0-9-1.
+// amqpKind classifies AMQP 0-9-1 reply codes.
 func amqpKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/rabbitmq/amqp091-go", "github.com/streadway/amqp") {
 		return Other
@@ -21,14 +21,14 @@ func amqpKind(err error) Kind {
 	return Other
 }
 
-// retriableKafkaCodes are the codes that https://kafka.apache.org/protocol#protocol_error_codes
-// calls retriable, and those of an unknown server error, a rebalance and a concurrent transaction.
+// retriableKafkaCodes are the codes that https://kafka.apache.org/protocol#protocol_error_codes calls
+// retriable, plus the codes for an unknown server error, a rebalance, and a concurrent transaction.
 var retriableKafkaCodes = []int{
 	2, 3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 41, 56, 70, 71, 72, 74, 75, 78, 80, 83, 84, 88, 89, 100, 103, 106, 133,
 	-1, 22, 25, 27, 51,
 }
 
-// kafkaKind recognises an error code of Kafka.
+// kafkaKind classifies Kafka error codes.
 func kafkaKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/twmb/franz-go", "github.com/IBM/sarama", "github.com/Shopify/sarama", "github.com/segmentio/kafka-go") {
 		return Other
@@ -47,7 +47,7 @@ func kafkaKind(err error) Kind {
 	return Other
 }
 
-// natsKind recognises a response of JetStream, whose codes are those of HTTP.
+// natsKind classifies JetStream responses, which use HTTP status codes.
 func natsKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/nats-io/nats.go") {
 		return Other

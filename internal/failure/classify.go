@@ -6,15 +6,15 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// errorClassifiers return the kind of one error, or Other. They need not unwrap it.
+// errorClassifiers each return a single error's kind, or Other. They don't need to unwrap it.
 var errorClassifiers = [...]func(error) Kind{
 	kindFromErrorMethods, stdlibErrorKind, kindFromErrorText, httpOrRPCKind, webSocketKind,
 	SQLite, Postgres, MySQL, Redis, sqlServerKind, mongoKind, cassandraKind,
 	amqpKind, kafkaKind, natsKind,
 }
 
-// Classify returns the [driver.FailureKind] of an error that a function has returned, or
-// KindUnknown. If any error inside err is transient, so is err: part of the work has no answer.
+// Classify returns the [driver.FailureKind] of an error returned by a user's function, or KindUnknown. If any
+// error inside err is transient, so is err, because part of the work has no final result.
 func Classify(err error) driver.FailureKind {
 	kind := driver.KindUnknown
 	for _, part := range flattenErrors(err) {
@@ -56,7 +56,7 @@ func flattenErrors(err error) []error {
 	return found
 }
 
-// directCauses is like [unwrapOnce], but also knows the conventions that are older than Unwrap.
+// directCauses is like [unwrapOnce], but also follows the conventions that predate Unwrap.
 func directCauses(err error) []error {
 	if inner := unwrapOnce(err); inner != nil {
 		return inner
@@ -69,7 +69,7 @@ func directCauses(err error) []error {
 	}
 
 	var inner []error
-	if list := reflect.ValueOf(err); list.Kind() == reflect.Slice { // the errors of a batch
+	if list := reflect.ValueOf(err); list.Kind() == reflect.Slice { // a batch's errors
 		for i := range list.Len() {
 			if one, ok := reflect.TypeAssert[error](list.Index(i)); ok {
 				inner = append(inner, one)
@@ -79,8 +79,8 @@ func directCauses(err error) []error {
 	return inner
 }
 
-// kindFromErrorMethods recognises an error whose methods say that it is transient. A false result proves nothing: Temporary is false
-// for a refused connection.
+// kindFromErrorMethods recognizes an error whose methods report that it's transient. A false result proves
+// nothing, since Temporary is false even for a refused connection.
 func kindFromErrorMethods(err error) Kind {
 	for _, v := range valuesAtPaths(err,
 		"Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {

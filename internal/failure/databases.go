@@ -2,7 +2,7 @@ package failure
 
 import "slices"
 
-// This file recognises the errors of databases for which idem has no driver.
+// This file recognizes errors from databases other than the SQL and Redis servers that have their own files.
 
 var (
 	transientMongoLabels = []string{
@@ -15,11 +15,11 @@ var (
 		91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // shutdowns and elections
 		24, 46, 50, 64, 202, 262, // locks and time limits
 		43, 112, 175, 237, 251, 11601, // conflicts, and interrupted cursors and transactions
-		14031, 16500, // a full disk, the rate limit of Cosmos DB
+		14031, 16500, // a full disk, Cosmos DB's rate limit
 	}
 )
 
-// mongoKind recognises the labels and codes of MongoDB.
+// mongoKind classifies MongoDB error labels and codes.
 func mongoKind(err error) Kind {
 	if !DeclaredIn(err, "go.mongodb.org/mongo-driver") {
 		return Other
@@ -47,7 +47,7 @@ func mongoKind(err error) Kind {
 	return Other
 }
 
-// cassandraKind recognises an error code of Cassandra's native protocol.
+// cassandraKind classifies error codes in Cassandra's native protocol.
 func cassandraKind(err error) Kind {
 	if !DeclaredIn(err, "github.com/gocql/gocql", "github.com/apache/cassandra-gocql-driver") {
 		return Other
@@ -59,9 +59,9 @@ func cassandraKind(err error) Kind {
 	return Other
 }
 
-// sqlServerKind recognises an error number of SQL Server and Azure SQL.
+// sqlServerKind classifies SQL Server and Azure SQL error numbers.
 func sqlServerKind(err error) Kind {
-	const lowestFaultOfServer = 17 // lower severities are faults of the statement
+	const lowestFaultOfServer = 17 // lower severities are the statement's fault
 	if intAtPaths(err, "SQLErrorClass()") >= lowestFaultOfServer {
 		return Unavailable
 	}

@@ -1,8 +1,8 @@
-// Package failure finds out what an error of a database, a broker or a service means. It recognises
-// errors by their methods, codes and texts, so that it need not import their clients.
+// Package failure works out what an error from a database, broker, or service means. It recognizes errors by
+// their methods, codes, and messages, so that it doesn't have to import their clients.
 //
-// The catalogue is closed: it can never be complete, and programs rely on what it says today. For any
-// further error, a program states the kind itself.
+// The catalog is closed, because it can never be complete and programs rely on its current results. For any
+// other error, the program has to declare the kind itself.
 package failure
 
 import (
@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// Kind says what an error means.
+// Kind describes what an error means.
 type Kind uint8
 
-// The kinds.
+// These are the kinds that the classifiers return.
 const (
 	Other       Kind = iota // not a known error
 	Refused                 // another transaction or the state of the server blocks the request; nothing took effect, and a retry may succeed
 	Full                    // there is no space for new data; nothing took effect
 	TooLarge                // the data is larger than the database allows
 	Constraint              // the data violates a constraint
-	Unavailable             // the database cannot serve the request now; it is not known whether anything took effect
+	Unavailable             // the database can't serve the request now; whether anything took effect is unknown
 	Denied                  // the login was refused (PostgreSQL), or the user lacks a permission (Redis); other missing permissions are Wrong
-	Aborted                 // an earlier statement of the transaction has failed, so the transaction accepts no more statements
+	Aborted                 // an earlier statement failed, so the transaction accepts no more
 	Lost                    // the connection is lost, along with its uncommitted work
 	Wrong                   // the program uses the database incorrectly
-	Rejected                // the server has understood the request, and its answer is no
+	Rejected                // the server understood the request and declined it
 )
 
 // findInChain calls f for err and the errors that it wraps, in the order of [errors.As], until f
@@ -50,8 +50,7 @@ func findInChain[T any](err error, f func(error) (T, bool)) (found T, ok bool) {
 	return found, false
 }
 
-// DeclaredIn reports whether the type of v is declared in one of the packages, or in a
-// package below one of them.
+// DeclaredIn reports whether v's type is declared in one of the given packages or their subpackages.
 func DeclaredIn(v any, paths ...string) bool {
 	t := reflect.TypeOf(v)
 	for t != nil && t.Kind() == reflect.Pointer {

@@ -10,21 +10,22 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// MarkedError is an error whose kind the function has stated.
+// MarkedError is an error whose kind the function declared explicitly.
 type MarkedError struct {
 	Err  error
 	Kind driver.FailureKind
 
-	// UnfinishedSteps holds the errors of the steps that have failed transiently. It is set only if idem, not the program, has marked
-	// Err as transient, which idem does when Err joins these errors with the permanent failure of another step.
+	// UnfinishedSteps holds the errors from steps that failed transiently. It's set only if idem, rather than
+	// the program, marked Err as transient, which happens when Err joins these errors with another step's
+	// permanent failure.
 	UnfinishedSteps []error
 
-	// visible is what [errors.Is] and [errors.As] find in place of Err. If it is nil, they find Err. The functions of this package
-	// always look at Err.
+	// visible is what [errors.Is] and [errors.As] find in place of Err. If it's nil, they find Err. This
+	// package's own functions always look at Err.
 	visible error
 }
 
-// Error returns the text of Err.
+// Error returns Err's message.
 func (e *MarkedError) Error() string { return e.Err.Error() }
 
 // Unwrap returns Err, unless the error comes from [Unfinished] or [Permanent].
@@ -41,8 +42,8 @@ func Unfinished(err error, steps, visible []error) error {
 	return &MarkedError{Err: err, Kind: driver.KindInfrastructure, UnfinishedSteps: steps, visible: errors.Join(visible...)}
 }
 
-// Permanent marks err as the answer to its request. The errors that [Unfinished] hid in err are final now, so they become visible
-// again. The methods of err may panic.
+// Permanent marks err as its request's final result. Any errors that [Unfinished] hid in err are now final too,
+// so they become visible again. It calls err's methods, which may panic.
 func Permanent(err error) error {
 	var hidden []error
 	Find(err, func(part error) bool {
@@ -85,7 +86,7 @@ func Marked(err error) driver.FailureKind {
 	})
 }
 
-// UnfinishedSteps returns the field of that name from the outermost marks in err.
+// UnfinishedSteps collects [MarkedError.UnfinishedSteps] from the outermost marks in err.
 func UnfinishedSteps(err error) (steps []error) {
 	Find(err, func(err error) bool {
 		marked, ok := err.(*MarkedError) //nolint:errorlint // Find unwraps the errors
@@ -97,9 +98,9 @@ func UnfinishedSteps(err error) (steps []error) {
 	return steps
 }
 
-// outermostKind returns the first kind that kindOf finds in err or in the errors that it wraps. Among joined errors,
-// KindInfrastructure and KindBug take precedence over KindDomain: part of the work has no final result, so the failure must not be
-// stored.
+// outermostKind returns the first kind that kindOf finds in err or the errors that it wraps. Among joined
+// errors, KindInfrastructure and KindBug take precedence over KindDomain, because part of the work has no final
+// result, so the failure must not be stored.
 func outermostKind(err error, kindOf func(error) driver.FailureKind) driver.FailureKind {
 	if err == nil {
 		return driver.KindUnknown
@@ -140,7 +141,7 @@ func unwrapOnce(err error) []error {
 	switch err := err.(type) { //nolint:errorlint // this function unwraps one level
 	case *MarkedError:
 		return []error{err.Err}
-	case interface{ WrappedErrors() []error }: // the Unwrap of hashicorp/go-multierror hides the errors
+	case interface{ WrappedErrors() []error }: // hashicorp/go-multierror's Unwrap hides the errors
 		return err.WrappedErrors()
 	case interface{ Unwrap() error }:
 		return []error{err.Unwrap()}
@@ -150,14 +151,14 @@ func unwrapOnce(err error) []error {
 	return nil
 }
 
-// Ended reports whether ctx has ended. A context whose deadline has passed counts as ended even
-// before its timer fires, because a connection with the same deadline may fail first.
+// Ended reports whether ctx is done. A context that's past its deadline counts as done even before its timer
+// fires, because a connection with the same deadline may fail first.
 func Ended(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
-// Interrupted reports whether ctx has ended, and err is or wraps its error or its cause.
+// Interrupted reports whether ctx is done and err is, or wraps, ctx's error or cause.
 func Interrupted(ctx context.Context, err error) bool {
 	if ctx.Err() == nil {
 		return Ended(ctx) && errors.Is(err, context.DeadlineExceeded)

@@ -2,8 +2,9 @@ package failure
 
 import "reflect"
 
-// methodLookups finds the methods that a path of [valuesAtPaths] may name. Each name must be a constant in its call of MethodByName:
-// after a call with a variable, the linker keeps every exported method of the user's program.
+// methodLookups finds the methods that a [valuesAtPaths] path may name. Each name must be passed to
+// MethodByName as a constant. With a variable, the linker would keep every exported method in the user's
+// program.
 var methodLookups = map[string]func(reflect.Value) reflect.Value{
 	"Code":           func(v reflect.Value) reflect.Value { return v.MethodByName("Code") },
 	"ErrorCode":      func(v reflect.Value) reflect.Value { return v.MethodByName("ErrorCode") },

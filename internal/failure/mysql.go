@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// MySQLClient is the import path of the client for MySQL and MariaDB.
+// MySQLClient is the import path of the MySQL and MariaDB client.
 const MySQLClient = "github.com/go-sql-driver/mysql"
 
-// MySQL returns the kind of an error of MySQL or MariaDB.
+// MySQL classifies a MySQL or MariaDB error.
 func MySQL(err error) Kind {
 	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		switch plainErrorText(err) { // the client's own errors
@@ -30,7 +30,7 @@ func MySQL(err error) Kind {
 			return TooLarge, true // this error has the number 1105, which many errors share
 		}
 		if number.Uint() == 1180 && strings.Contains(err.Error(), "error 149") {
-			return Refused, true // Group Replication reports some conflicts as a deadlock of the storage engine
+			return Refused, true // Group Replication reports some conflicts as a storage engine deadlock
 		}
 		return mysqlErrorKinds[number.Uint()], true
 	})
@@ -44,20 +44,20 @@ var mysqlErrorKinds = func() map[uint64]Kind {
 	for k, codes := range map[Kind][]uint64{
 		Refused: {
 			1205, 1213, 3572, 1020, // lock wait timeout, deadlock, NOWAIT, snapshot isolation
-			1412, 1615, // a table has changed since the snapshot, or since the statement was prepared
-			3101, // Group Replication has found a conflict
+			1412, 1615, // a table changed since the snapshot, or since the statement was prepared
+			3101, // Group Replication found a conflict
 		},
 		Full:       {1021, 1037, 1038, 1041, 1114}, // disk, memory, table
 		TooLarge:   {1153, 1301},                   // max_allowed_packet
 		Constraint: {1048, 1062, 1264, 1292, 1366, 1406, 1451, 1452, 1690, 3819, 4025},
 		Unavailable: {
-			1040, 1203, // too many connections: a statement that was sent before on another connection may have taken effect
+			1040, 1203, // too many connections; an earlier attempt on another connection may have taken effect
 			1030, 1180, 1290, 1317, 1792, 1836, 1969, 3024,
-			1047, 3100, 3781, 3782, 3796, 3797, 3798, 3032, 3989, // a member of a cluster is not ready, or the server is offline or read-only
-			1129, 1135, 1206, 1226, 1461, 1637, 1197, 1705, 3015, 3019, 3170, 3950, // limits of connections, threads, locks, statements and memory
+			1047, 3100, 3781, 3782, 3796, 3797, 3798, 3032, 3989, // a cluster member isn't ready, or the server is offline or read-only
+			1129, 1135, 1206, 1226, 1461, 1637, 1197, 1705, 3015, 3019, 3170, 3950, // limits on connections, threads, locks, statements, and memory
 			1015, 1016, 1024, 1026, 1028, 1034, 1181, 1194, 1195, 1598, 1874, 1878, 3675, // files, crashed tables, the binary log
 			1223, 1402, 1613, 1614, 1689, 3058, 3132, 3133, 3197, // other locks, and XA transactions that were rolled back
-			1218, 1297, 1429, 1430, // another server has failed
+			1218, 1297, 1429, 1430, // another server failed
 			8022, 8027, 8028, 9001, 9002, 9003, 9005, 9007, // TiDB and ProxySQL
 		},
 		Lost: {

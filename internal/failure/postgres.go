@@ -2,9 +2,9 @@ package failure
 
 import "slices"
 
-// State returns the SQLSTATE of an error. ok is false if the error has none. It
-// works for clients whose errors have a method SQLState, as in lib/pq and pgx, or a method Field
-// that returns the fields of the protocol, as in bun's pgdriver.
+// State returns an error's SQLSTATE, or false if it has none. It works with clients whose errors have a
+// SQLState method, such as lib/pq and pgx, or a Field method that returns protocol fields, such as bun's
+// pgdriver.
 func State(err error) (state string, ok bool) {
 	return findInChain(err, func(err error) (string, bool) {
 		switch e := err.(type) { //nolint:errorlint // find unwraps the errors
@@ -18,7 +18,7 @@ func State(err error) (state string, ok bool) {
 	})
 }
 
-// Postgres returns the kind of an error of PostgreSQL.
+// Postgres classifies a PostgreSQL error.
 func Postgres(err error) Kind {
 	state, ok := State(err)
 	switch {
@@ -30,15 +30,14 @@ func Postgres(err error) Kind {
 	return sqlStateKind(state)
 }
 
-// isStalePlan reports whether a table has changed since the statement was prepared. The server may
-// translate the message, but not the name of its routine.
+// isStalePlan reports whether a table changed since the statement was prepared. It checks the routine name too,
+// because the server may translate the message but not that name.
 func isStalePlan(err error) bool {
 	texts := stringsAtPaths(err, "Routine", "Message")
 	return slices.Contains(texts, "RevalidateCachedQuery") || slices.Contains(texts, "cached plan must not change result type")
 }
 
-// sqlStateKind returns the kind of an SQLSTATE
-// (https://www.postgresql.org/docs/current/errcodes-appendix.html).
+// sqlStateKind classifies a SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html).
 func sqlStateKind(state string) Kind {
 	switch state {
 	case "40001", "40P01", "55P03": // serialization_failure, deadlock_detected, lock_not_available

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// valuesAtPaths returns the values that err has at the given paths. A path consists of exported fields and
-// of [methodLookups] without arguments, for example "GRPCStatus().Code()". A slice stands for its elements.
+// valuesAtPaths reads the values at the given paths in err by reflection. A path consists of exported fields
+// and of methods in [methodLookups], which take no arguments, as in "GRPCStatus().Code()". A slice is expanded
+// into its elements.
 func valuesAtPaths(err error, paths ...string) []reflect.Value {
 	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
@@ -58,14 +59,14 @@ func valuesAtPath(v reflect.Value, path string) []reflect.Value {
 
 // fieldOrMethodResult returns a field of v or the result of a method, or the zero Value if there is none.
 func fieldOrMethodResult(v reflect.Value, name string) reflect.Value {
-	defer func() { _ = recover() }() // the member may belong to an embedded pointer that is nil
+	defer func() { _ = recover() }() // the member may belong to a nil embedded pointer
 
 	if name, ok := strings.CutSuffix(name, "()"); ok {
 		method := methodLookups[name](v)
 		if !method.IsValid() || method.Type().NumIn() != 0 || method.Type().NumOut() != 1 {
 			return reflect.Value{}
 		}
-		// A method that returns an error is no getter: it may change its receiver.
+		// A method that returns an error isn't a getter, and may modify its receiver.
 		if method.Type().Out(0).Implements(reflect.TypeFor[error]()) {
 			return reflect.Value{}
 		}
@@ -87,5 +88,5 @@ func indirect(v reflect.Value) reflect.Value {
 	return v
 }
 
-// typeName returns the name of the type of err, without its package. err is not a nil pointer.
+// typeName returns err's type name without its package. err must not be a nil pointer.
 func typeName(err error) string { return indirect(reflect.ValueOf(err)).Type().Name() }

@@ -2,8 +2,7 @@ package failure
 
 import "strings"
 
-// Redis returns the kind of an error that a Redis or Valkey server has
-// returned.
+// Redis classifies an error returned by a Redis or Valkey server.
 func Redis(err error) Kind {
 	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if !DeclaredIn(err, "github.com/redis/rueidis", "github.com/redis/go-redis", "github.com/valkey-io/valkey-go",
@@ -28,7 +27,7 @@ var redisPrefixKinds = map[string]Kind{
 	"NOSCRIPT": Wrong, "BUSYGROUP": Other, "BUSYKEY": Other,
 }
 
-// redisMessageKinds classifies errors with the generic prefix ERR by a substring of their text.
+// redisMessageKinds classifies errors that have the generic ERR prefix by a substring of their message.
 var redisMessageKinds = []struct {
 	text string
 	kind Kind
@@ -53,7 +52,7 @@ func redisErrorKind(text string) Kind {
 			return m.kind
 		}
 	}
-	// Before Redis 7, an error in a script has the text "… @user_script: 1: -OOM command not allowed …".
+	// Before Redis 7, an error in a script looks like "… @user_script: 1: -OOM command not allowed …".
 	for word := range strings.FieldsSeq(text) {
 		if k, ok := redisPrefixKinds[strings.TrimPrefix(word, "-")]; ok {
 			return k

@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// httpOrRPCKind recognises the response of a service that is called over HTTP or gRPC.
+// httpOrRPCKind classifies an error response from an HTTP or gRPC service.
 func httpOrRPCKind(err error) Kind {
 	if hasTransientCode(err) {
 		return Unavailable
@@ -24,7 +24,7 @@ func httpOrRPCKind(err error) Kind {
 	return httpKind(status)
 }
 
-// httpKind returns the kind of an HTTP status of at least 400.
+// httpKind classifies an HTTP status of 400 or above.
 func httpKind(status int) Kind {
 	switch {
 	case status >= 500, status == 408, status == 425, status == 429, status == 499:
@@ -35,15 +35,15 @@ func httpKind(status int) Kind {
 	return Rejected
 }
 
-// httpStatusPaths are the places in which clients keep the HTTP status of a response.
+// httpStatusPaths are the places where clients keep a response's HTTP status.
 var httpStatusPaths = []string{
 	"HTTPStatusCode()", "StatusCode()", "HTTPCode()", "HTTPStatus()",
 	"HTTPStatusCode", "HttpStatusCode", "StatusCode", "HTTPStatus",
 	"Response.StatusCode", "LastResponse.StatusCode", "ErrStatus.Code",
 }
 
-// httpStatusInTextPattern matches the errors of Stripe and Twilio for a response that is not JSON, such as the
-// page of a load balancer.
+// httpStatusInTextPattern matches Stripe's and Twilio's errors for a response that isn't JSON, such as a load
+// balancer's error page.
 var httpStatusInTextPattern = regexp.MustCompile(
 	`^(?:Couldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
 
@@ -54,8 +54,8 @@ func httpStatus(err error) int {
 		return status
 	}
 
-	// Only the packages below keep an HTTP status in Code or Status. In other packages, these may hold the reason why a bank declines
-	// a card.
+	// Only the packages below keep an HTTP status in Code or Status. Elsewhere, those fields may hold a bank's
+	// reason for declining a card.
 	paths := httpStatusPaths
 	switch {
 	case DeclaredIn(err, "google.golang.org/api"):
@@ -71,7 +71,7 @@ func httpStatus(err error) int {
 	return 0
 }
 
-// hasRetryHeader reports whether a header of the response tells the client to try again.
+// hasRetryHeader reports whether a response header tells the client to retry.
 func hasRetryHeader(err error) bool {
 	for _, v := range valuesAtPaths(err, "Header", "Response.Header", "RawResponse.Header", "LastResponse.Header") {
 		var header textproto.MIMEHeader
@@ -86,9 +86,9 @@ func hasRetryHeader(err error) bool {
 	return false
 }
 
-// transientServiceCodes are the codes of transient failures that come without a transient HTTP status.
+// transientServiceCodes identify transient failures that come without a transient HTTP status.
 var transientServiceCodes = []string{
-	// AWS: the lists of package aws/retry, and the conflicts of DynamoDB and S3.
+	// AWS: the lists in package aws/retry, plus DynamoDB and S3 conflicts.
 	"BandwidthLimitExceeded", "EC2ThrottledException", "LimitExceededException", "PriorRequestNotComplete",
 	"ProvisionedThroughputExceeded", "ProvisionedThroughputExceededException", "RequestLimitExceeded", "RequestThrottled",
 	"RequestThrottledException", "SlowDown", "Throttled", "ThrottledException", "Throttling", "ThrottlingError", "ThrottlingException",
@@ -108,7 +108,7 @@ var transientServiceCodes = []string{
 }
 
 func hasTransientCode(err error) bool {
-	if DeclaredIn(err, "github.com/aws/aws-sdk-go-v2/aws/ratelimit") { // the client has used up its retries
+	if DeclaredIn(err, "github.com/aws/aws-sdk-go-v2/aws/ratelimit") { // the client used up its retries
 		return true
 	}
 	if DeclaredIn(err, "github.com/stripe/stripe-go") && typeName(err) == "RateLimitError" {
@@ -118,8 +118,8 @@ func hasTransientCode(err error) bool {
 	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientServiceCodes, code) })
 }
 
-// rpcKind recognises a status of gRPC or Connect (https://grpc.io/docs/guides/status-codes/). The
-// transient codes are those that the interceptors of idem do not store either.
+// rpcKind classifies a gRPC or Connect status (https://grpc.io/docs/guides/status-codes/). The transient codes
+// are the same ones that idem's interceptors don't store.
 func rpcKind(err error) Kind {
 	for _, code := range valuesAtPaths(err, "GRPCStatus().Code()", "Code()") {
 		if !code.CanUint() || !DeclaredIn(code.Interface(), "google.golang.org/grpc", "connectrpc.com/connect", "github.com/bufbuild/connect-go") {
@@ -137,7 +137,7 @@ func rpcKind(err error) Kind {
 	return Other
 }
 
-// webSocketKind recognises the code with which a WebSocket was closed (RFC 6455, section 7.4).
+// webSocketKind classifies a WebSocket close code (RFC 6455, section 7.4).
 func webSocketKind(err error) Kind {
 	if typeName(err) != "CloseError" ||
 		!DeclaredIn(err, "github.com/gorilla/websocket", "github.com/fasthttp/websocket", "github.com/coder/websocket", "nhooyr.io/websocket") {
@@ -148,7 +148,7 @@ func webSocketKind(err error) Kind {
 		return Lost
 	case 1011, 1012, 1013, 1014: // an internal error, a restart, overload, a bad gateway
 		return Unavailable
-	case 1003, 1007, 1009: // the type, the content or the size of the message
+	case 1003, 1007, 1009: // the message's type, content, or size
 		return Rejected
 	}
 	return Other

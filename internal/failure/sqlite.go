@@ -1,10 +1,10 @@
 package failure
 
-// SQLiteClient is the import path of the client for SQLite.
+// SQLiteClient is the SQLite client's import path.
 const SQLiteClient = "modernc.org/sqlite"
 
-// SQLite returns the kind of an error of SQLite. It checks the package of the
-// error, because errors of the application may have a method Code too.
+// SQLite classifies a SQLite error. It checks which package the error comes from, because the application's own
+// errors may have a Code method too.
 func SQLite(err error) Kind {
 	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if DeclaredIn(err, "github.com/mattn/go-sqlite3") {
@@ -19,8 +19,7 @@ func SQLite(err error) Kind {
 	return kind
 }
 
-// sqliteCodeKind returns the kind of a result code
-// (https://www.sqlite.org/rescode.html). The low byte of an extended code is
+// sqliteCodeKind classifies a result code (https://www.sqlite.org/rescode.html). An extended code's low byte is
 // its primary code.
 func sqliteCodeKind(code int) Kind {
 	switch code & 0xff {

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// isNetworkOrSystemError reports whether err is a failure of the network or of the system,
-// or a timeout, so that another run may succeed.
+// isNetworkOrSystemError reports whether err is a network failure, a system failure, or a timeout, in which
+// case another run may succeed.
 func isNetworkOrSystemError(err error) bool {
 	var (
 		retryable interface{ Retryable() bool }
@@ -20,13 +20,13 @@ func isNetworkOrSystemError(err error) bool {
 		dns       *net.DNSError
 		request   *url.Error
 	)
-	// The method As of an error may return true without setting its argument, so check for nil.
+	// An error's As method may return true without setting its argument, so check for nil.
 	switch {
 	case errors.As(err, &retryable) && retryable != nil && retryable.Retryable(),
 		errors.As(err, &timeout) && timeout != nil && timeout.Timeout(),
 		errors.As(err, &op) && op != nil,
 		errors.As(err, &dns) && dns != nil,
-		errors.As(err, &request) && request != nil && request.Op != "parse", // an HTTP client got no answer
+		errors.As(err, &request) && request != nil && request.Op != "parse", // an HTTP client received no response
 		transientSystemError(err):
 		return true
 	}
@@ -41,10 +41,10 @@ func isNetworkOrSystemError(err error) bool {
 	return false
 }
 
-// stdlibErrorKind recognises the errors of the standard library's protocols and of child processes.
+// stdlibErrorKind classifies errors from the standard library's protocol packages and from child processes.
 func stdlibErrorKind(err error) Kind {
 	switch {
-	case DeclaredIn(err, "net/textproto"): // a reply of SMTP or FTP
+	case DeclaredIn(err, "net/textproto"): // an SMTP or FTP reply
 		switch code := intAtPaths(err, "Code"); {
 		case code == 530, code == 534, code == 535, code == 538: // the program's own login (RFC 4954)
 			return Denied
@@ -53,14 +53,14 @@ func stdlibErrorKind(err error) Kind {
 		case code/100 == 5:
 			return Rejected
 		}
-	case DeclaredIn(err, "net/http", "golang.org/x/net/http2"): // the body of a response was cut off
+	case DeclaredIn(err, "net/http", "golang.org/x/net/http2"): // a response body was cut off
 		switch strings.TrimPrefix(typeName(err), "http2") {
 		case "StreamError", "GoAwayError", "ConnectionError":
 			return Lost
 		}
 	case DeclaredIn(err, "crypto/tls"):
 		return Lost
-	case DeclaredIn(err, "os/exec") && intAtPaths(err, "ExitCode()") < 0: // a signal has ended the process
+	case DeclaredIn(err, "os/exec") && intAtPaths(err, "ExitCode()") < 0: // the process was killed by a signal
 		return Lost
 	}
 	return Other

@@ -7,9 +7,8 @@ import (
 	"syscall"
 )
 
-// transientErrnos are errors of the operating system that may not recur in
-// another run: the network has failed, or the machine has run out of a
-// resource.
+// transientErrnos are operating system errors that may not recur in another run, because they mean that the
+// network failed or the machine ran out of a resource.
 var transientErrnos = [...]syscall.Errno{
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ENETUNREACH, syscall.EHOSTUNREACH,
 	syscall.ENETDOWN, syscall.ENETRESET, syscall.ENOTCONN, syscall.ENOBUFS, syscall.ESTALE, syscall.EBUSY,

@@ -1,5 +1,4 @@
 package failure
 
-// transientSystemError always returns false, because errors of Plan 9 have no
-// numbers.
+// transientSystemError always returns false, because Plan 9 has no error numbers.
 func transientSystemError(error) bool { return false }

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// kindFromErrorText recognises an error that has no code, such as an error variable of a client. Matching on
-// the text avoids importing the package that declares the error.
+// kindFromErrorText classifies an error that has no code, such as a client's sentinel error. Matching on the
+// message avoids importing the package that declares it.
 func kindFromErrorText(err error) Kind {
 	text := clientErrorText(err)
 	if kind, ok := kindByErrorText[text]; ok {
@@ -27,7 +27,7 @@ func kindFromErrorText(err error) Kind {
 	return Other
 }
 
-// plainErrorText returns the text of an error that [errors.New] has made, and "" for all other errors.
+// plainErrorText returns the message of an error created by [errors.New], and "" for any other error.
 func plainErrorText(err error) string {
 	if reflect.TypeOf(err) != reflect.TypeOf(io.EOF) {
 		return ""
@@ -44,14 +44,14 @@ func clientErrorText(err error) string {
 	return plainErrorText(err)
 }
 
-// kindByErrorText maps the texts of error variables to their kinds.
+// kindByErrorText maps sentinel errors' messages to their kinds.
 var kindByErrorText = map[string]Kind{
 	// database/sql
 	"driver: bad connection":                                     Lost,
 	"sql: connection is already closed":                          Lost,
 	"sql: database is closed":                                    Lost,
 	"sql: statement is closed":                                   Lost,
-	"sql: transaction has already been committed or rolled back": Lost, // also after the context of the transaction has ended
+	"sql: transaction has already been committed or rolled back": Lost, // also returned once the transaction's context is done
 
 	// net/http and net/rpc
 	"http: Handler timeout":                Unavailable,
@@ -95,10 +95,10 @@ var kindByErrorText = map[string]Kind{
 
 	// sony/gobreaker
 	"circuit breaker is open": Unavailable,
-	"too many requests":       Unavailable, // it is half open
+	"too many requests":       Unavailable, // the breaker is half open
 }
 
-// transientTextPrefixes are the beginnings of the texts of transient errors.
+// transientTextPrefixes identify transient errors by how their messages start.
 var transientTextPrefixes = []string{
 	"http2: client conn", "http2: server sent GOAWAY", "http2: Transport received",
 	"rate: Wait(n=1) would exceed context deadline",
