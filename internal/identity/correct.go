@@ -17,7 +17,7 @@ import (
 // jsonNode is a part of a decoded JSON document.
 type jsonNode = any
 
-// addedMemberPrefix begins the names of the members that a [jsonCorrector] adds. No field has such a name in JSON.
+// addedMemberPrefix starts the name of each member that a [jsonCorrector] adds. No field has such a name in JSON.
 const addedMemberPrefix = "\x00"
 
 // maxUnencodedDepth limits the nesting of values that encoding/json does not see. Deeper nesting is treated as a cycle.
@@ -26,17 +26,17 @@ const maxUnencodedDepth = 32
 // jsonCorrector walks a request together with its JSON, and corrects the JSON where it would make different requests equal, or
 // equal ones different. Its rules never change, because fingerprints are stored.
 //
-// A value that encoding/json has left out is added even if it is zero. Otherwise the fingerprint of a request with an amount of 0
-// would equal the former, uncorrected fingerprint of the request with any other amount.
+// A value that encoding/json omitted is added even if it's zero. Otherwise, a request with an amount of 0 would
+// match the former, uncorrected fingerprint of the same request with any other amount.
 type jsonCorrector struct {
 	jsonChanged     bool
 	uncomparedParts []string // see [Fingerprints]
 }
 
-// valueLocation says where in a request a value is.
+// valueLocation describes a value's position within a request.
 type valueLocation struct {
 	path           string // for error messages; it contains no data
-	addressable    bool   // the value is addressable, so encoding/json has used its methods with a pointer receiver
+	addressable    bool   // the value is addressable, so encoding/json used its pointer-receiver methods
 	behindPointer  bool   // a pointer refers to the value
 	belowRoot      bool   // the value is not the request itself
 	unencodedDepth int    // how many of the surrounding values JSON does not see
@@ -51,7 +51,7 @@ func (p valueLocation) cannotCompareError(why error) error {
 		"give its type a MarshalText method, exclude it with `json:\"-\"`, or use WithFingerprintBytes", p.path, why)
 }
 
-// normalizeRequestJSON returns the corrected form of data, which is the JSON of v or of the given fields of it.
+// normalizeRequestJSON returns the corrected form of data, which is the JSON for v or for its selected fields.
 func (c *jsonCorrector) normalizeRequestJSON(v reflect.Value, data []byte, fields []string) (jsonNode, error) {
 	doc, err := decodeJSON(data)
 	if err != nil {
@@ -124,8 +124,8 @@ func (c *jsonCorrector) correctMapEntries(v reflect.Value, object map[string]jso
 	return object, nil
 }
 
-// jsonMapKey returns the name that encoding/json has given to the key of a map. ok is false if it has none, as
-// in a map that encodes itself.
+// jsonMapKey returns the name that encoding/json gave a map key. ok is false if there's none, as in a map that
+// encodes itself.
 func jsonMapKey(key reflect.Value) (name string, ok bool) {
 	marshaler, isMarshaler := reflect.TypeAssert[encoding.TextMarshaler](key)
 	switch {
@@ -134,7 +134,7 @@ func jsonMapKey(key reflect.Value) (name string, ok bool) {
 	case key.Kind() == reflect.Pointer && key.IsNil():
 		return "", true
 	case isMarshaler:
-		text, _ := marshaler.MarshalText() // it has succeeded for encoding/json
+		text, _ := marshaler.MarshalText() // it already succeeded for encoding/json
 		return string(text), true
 	case key.CanInt():
 		return strconv.FormatInt(key.Int(), 10), true
@@ -160,8 +160,8 @@ func marshalMapKey(key reflect.Value) (name string, ok bool) {
 	return "", false
 }
 
-// correctInterface corrects the JSON of the value in an interface. If the interface has methods, the name of
-// the type counts too: Deposit{5} and Withdrawal{5} have the same JSON.
+// correctInterface corrects the JSON for a value in an interface. If the interface has methods, the type's name
+// counts too, since Deposit{5} and Withdrawal{5} would otherwise have the same JSON.
 func (c *jsonCorrector) correctInterface(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
 	at.addressable = false
 	at.behindPointer = false
@@ -178,7 +178,7 @@ func (c *jsonCorrector) correctInterface(v reflect.Value, doc jsonNode, at value
 	return map[string]jsonNode{addedMemberPrefix + t.Name(): doc}, nil
 }
 
-// correctStruct corrects the JSON of the struct v, which has an address.
+// correctStruct corrects the JSON for the struct v, which must be addressable.
 func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
 	t := v.Type()
 	method := marshalMethod(t, at.addressable)
@@ -201,8 +201,8 @@ func (c *jsonCorrector) correctStruct(v reflect.Value, doc jsonNode, at valueLoc
 		return doc, nil
 	}
 	if marshalMethod(t, true) != "" && slices.ContainsFunc(jsonFieldsOf(t), func(m jsonField) bool { return m.mayHoldUserData && m.jsonName == "" }) {
-		// The type's marshal method has a pointer receiver, as that of big.Int does, and encoding/json has not called it because the
-		// value is not addressable.
+		// The type's marshal method has a pointer receiver, like big.Int's, and encoding/json didn't call it
+		// because the value isn't addressable.
 		return object, c.addUnencodedValue(object, "", v, at)
 	}
 	for _, m := range jsonFieldsOf(t) {
@@ -218,8 +218,8 @@ func (c *jsonCorrector) replaceWithText(doc jsonNode, text string) jsonNode {
 	return text
 }
 
-// correctPromotedMarshaler corrects the JSON of a struct that gets its marshal method from an embedded field. That method has
-// encoded only the embedded field.
+// correctPromotedMarshaler corrects the JSON for a struct that inherits its marshal method from an embedded
+// field. That method encoded only the embedded field.
 func (c *jsonCorrector) correctPromotedMarshaler(v reflect.Value, method string, doc jsonNode, at valueLocation) (jsonNode, error) {
 	fields := slices.DeleteFunc(slices.Clone(shape.DataFields(v.Type())), func(f reflect.StructField) bool {
 		return f.Tag.Get("json") == "-" || shape.Hidden(f) && !holdsOnlyData(v.Type())
@@ -240,7 +240,7 @@ func (c *jsonCorrector) correctPromotedMarshaler(v reflect.Value, method string,
 	return object, nil
 }
 
-// correctField corrects what object, the JSON of the struct v, has for the member m.
+// correctField corrects the field m in object, which is the JSON for the struct v.
 func (c *jsonCorrector) correctField(v reflect.Value, m *jsonField, object map[string]jsonNode, at valueLocation) (err error) {
 	field := shape.Field(v, m.Index)
 	inner := at.child("."+m.Name, at.addressable || m.viaEmbeddedPointer)
@@ -260,8 +260,9 @@ func (c *jsonCorrector) correctField(v reflect.Value, m *jsonField, object map[s
 	return err
 }
 
-// comparesUnencodedField reports whether a field that encoding/json does not see counts for the fingerprint. The unexported fields of
-// the request itself do not count, because programs use them to note when and how the request arrived.
+// comparesUnencodedField reports whether a field that encoding/json doesn't see counts toward the fingerprint.
+// The request's own unexported fields don't, because programs use them to note when and how the request
+// arrived.
 func comparesUnencodedField(m *jsonField, at valueLocation) bool {
 	switch {
 	case m.IsExported():
@@ -283,7 +284,7 @@ func (c *jsonCorrector) addUncomparedPart(path string) {
 	}
 }
 
-// addUnencodedValue adds v, which JSON has not seen, to object.
+// addUnencodedValue adds v, which encoding/json skipped, to object.
 func (c *jsonCorrector) addUnencodedValue(object map[string]jsonNode, name string, v reflect.Value, at valueLocation) error {
 	c.jsonChanged = true
 	at.addressable = true

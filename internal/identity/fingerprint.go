@@ -20,21 +20,21 @@ import (
 //	32 bytes   the hash of the kind of the request and of its canonical form:
 //	           SHA-256, or HMAC-SHA256 if there is a secret
 //
-// Fingerprints whose first 4 bytes differ are not compared. So the version or the secret
-// can be changed while calls are running.
+// Fingerprints whose first 4 bytes differ aren't compared, which lets the version or the secret change while
+// calls are running.
 const fingerprintVersion = 1
 
-// The kind of a request is hashed too, so that Fingerprint and FingerprintBytes give
-// different results for the same bytes.
+// The request's kind is hashed too, so that Fingerprint and FingerprintBytes give different results for the
+// same bytes.
 const (
 	kindJSON  = "json\x00"
 	kindBytes = "bytes\x00"
 )
 
-// Fingerprints are the fingerprints that the record of a request may have.
+// Fingerprints are the fingerprints that a request's record may have.
 type Fingerprints struct {
 	Current []byte // what is stored with a new record
-	Former  []byte // what an earlier release stored for the request; nil: the same as Current
+	Former  []byte // what an earlier release stored, or nil if it's the same as Current
 
 	// Ignored describes the parts of the request that are not compared, but may matter.
 	Ignored []string
@@ -76,7 +76,7 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 	return Fingerprints{Current: hashRequest(secret, kindJSON, form), Former: plain, Ignored: c.uncomparedParts}, nil
 }
 
-// encodeCanonicalJSON returns the JSON of the request, or of the given fields of it, and its canonical form.
+// encodeCanonicalJSON returns the JSON for the request, or for its selected fields, along with its canonical form.
 func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err error) {
 	doc, err = json.Marshal(request)
 	if err != nil {
@@ -96,7 +96,7 @@ func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err er
 		return doc, form, nil
 	}
 
-	doc, err = selectFields(doc, fields) // canonical.Append has checked that no member occurs twice
+	doc, err = selectFields(doc, fields) // canonical.Append already checked that no member occurs twice
 	if err != nil {
 		return nil, nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// hexPrefix begins the hexadecimal form of a key or scope, which operators see and type. That form is never stored.
+// hexPrefix starts the hexadecimal form of a key or scope, which operators see and type. That form is never stored.
 const hexPrefix = "hex:"
 
 // NeedsHex reports whether a key or scope is shown in hexadecimal: JSON can't hold it because it isn't UTF-8, a command line can't

@@ -1,6 +1,5 @@
-// Package identity encodes what identifies a request: its key, the scope of the
-// key, and its fingerprint. The encoding never changes, so that a later version of
-// idem finds the records of an earlier one.
+// Package identity encodes what identifies a request: its key, scope, and fingerprint. The encoding never
+// changes, so that later versions of idem can find the records that earlier ones stored.
 package identity
 
 import (
@@ -15,9 +14,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// maxUnhashedLength is the length up to which scopes and keys are stored unchanged: 255 bytes.
-// Longer ones are stored as their beginning and a hash, which together always have 256
-// bytes. So the stored form of a long key is never equal to that of a short one.
+// maxUnhashedLength is the longest scope or key that's stored unchanged, 255 bytes. Longer ones are stored as a
+// prefix plus a hash, which always total 256 bytes, so a long key's stored form can never equal a short key's.
 const maxUnhashedLength = driver.MaxKeyPart - 1
 
 // Shorten returns the stored form of a scope or key.
@@ -34,9 +32,9 @@ func Shorten(s string) string {
 	return s[:cut] + strings.Repeat("~", driver.MaxKeyPart-len(hash)-cut) + hash
 }
 
-// JoinScope returns the stored form of a scope: a key space, and the scopes that are nested in it.
-// A key space without nested scopes is only passed through [Shorten]. If it begins with a digit, it
-// is first encoded with [AppendPart], so that it cannot be mistaken for a list of parts.
+// JoinScope returns the stored form of a key space and the scopes nested in it. A key space without nested
+// scopes is only passed through [Shorten]. If it starts with a digit, it's first encoded with [AppendPart], so
+// that it can't be mistaken for a list of parts.
 func JoinScope(space string, nested ...string) string {
 	if len(nested) == 0 && (space[0] < '0' || space[0] > '9') {
 		return Shorten(space)
@@ -48,14 +46,12 @@ func JoinScope(space string, nested ...string) string {
 	return Shorten(joined)
 }
 
-// AppendPart appends a part as "<length>:<part>,". So different lists of parts never make
-// the same string.
+// AppendPart appends a part as "<length>:<part>,", so that different lists of parts never produce the same string.
 func AppendPart(dst, part string) string {
 	return dst + strconv.Itoa(len(part)) + ":" + part + ","
 }
 
-// UUID returns a UUID of version 8 (RFC 9562) for the parts. Different lists of parts have
-// different UUIDs.
+// UUID derives a version 8 UUID (RFC 9562) from the parts. Different lists of parts have different UUIDs.
 func UUID(parts ...string) string {
 	joined := ""
 	for _, p := range parts {
@@ -67,8 +63,8 @@ func UUID(parts ...string) string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:16])
 }
 
-// DownstreamKey returns the key that the run of a record passes on for a purpose. steps are the names
-// of the steps that the key depends on, outermost first.
+// DownstreamKey returns the idempotency key that a record's runs send to another service for the given purpose.
+// steps names the steps that the key depends on, outermost first.
 func DownstreamKey(k driver.Key, purpose string, steps []string) string {
 	return UUID(append([]string{k.Scope, k.ID, purpose}, steps...)...)
 }
@@ -76,28 +72,28 @@ func DownstreamKey(k driver.Key, purpose string, steps []string) string {
 // derivedUUIDPattern matches the results of [UUID].
 var derivedUUIDPattern = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-8[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
-// IsUUID reports whether key has the form of a result of [UUID].
+// IsUUID reports whether key looks like something that [UUID] returned.
 func IsUUID(key string) bool { return derivedUUIDPattern.MatchString(key) }
 
 // Blank reports whether s is empty or contains only white space.
 func Blank(s string) bool { return strings.TrimSpace(s) == "" }
 
-// zeroIDPattern matches the zero value of a UUID, an xid, an ObjectID, a ULID and a KSUID.
+// zeroIDPattern matches the zero value of a UUID, xid, ObjectID, ULID, or KSUID.
 var zeroIDPattern = regexp.MustCompile(`^(?:urn:uuid:|\{|ObjectID\(")?(?:0{8}(?:-0{4}){3}-0{12}|0{20}|0{24}|0{26}|0{27}|0{32})(?:\}|"\))?$`)
 
-// Unset reports whether key is the text of an ID that nobody has set, such as the nil UUID.
+// Unset reports whether key is an ID that was never set, such as the nil UUID.
 func Unset(key string) bool {
 	return strings.Contains(key, "00000000") && zeroIDPattern.MatchString(key)
 }
 
-// LaterScope follows the name of a function of idem.Later in the scopes of its keys. No function of a version without
-// Later has it, so no such version resumes or gives up these calls.
+// LaterScope follows an idem.Later function's name in its keys' scopes. No function in a version without Later
+// has this scope, so those versions never resume or give up on these calls.
 const LaterScope = "idem.Later"
 
 // KeylessScope is the scope in which a transport runs a request or a message that has no key. It names no principal.
 const KeylessScope = "without a key"
 
-// Address is a key with its scopes, outermost first, as the program has given them.
+// Address is a key and its scopes, outermost first, as the program supplied them.
 type Address struct {
 	Key    string
 	Scopes []string

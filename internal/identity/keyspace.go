@@ -15,7 +15,7 @@ const minKeptLength = driver.MaxKeyPart - 2*sha256.Size - utf8.UTFMax
 // KeySpace recognizes the stored scopes of one key space.
 type KeySpace struct {
 	scope        string // the stored scope of keys without nested scopes
-	nestedPrefix string // the beginning of the other scopes, before they're shortened
+	nestedPrefix string // how the other scopes start, before they're shortened
 }
 
 // NewKeySpace returns the key space with the given name.

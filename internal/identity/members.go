@@ -24,7 +24,7 @@ var (
 type jsonField struct {
 	reflect.StructField // Index and Name include the embedded structs
 
-	jsonName           string       // the field's name in JSON; empty: the field is not exported
+	jsonName           string       // the field's name in JSON, or empty if it's unexported
 	nameFromTag        bool         // jsonName comes from a json tag
 	shadowed           bool         // encoding/json leaves the field out, because another field has the same jsonName
 	viaEmbeddedPointer bool         // it belongs to an embedded pointer
@@ -35,7 +35,7 @@ type jsonField struct {
 // inJSON reports whether encoding/json encodes the field.
 func (m *jsonField) inJSON() bool { return m.jsonName != "" && !m.shadowed }
 
-// jsonFieldsOf returns the fields of a struct, without those that have the tag `json:"-"`.
+// jsonFieldsOf returns a struct's fields, except for any tagged `json:"-"`.
 var jsonFieldsOf = shape.Cached(func(t reflect.Type) []jsonField {
 	members := flattenFields(t, nil)
 	for i := range members {
@@ -48,7 +48,8 @@ var jsonFieldsOf = shape.Cached(func(t reflect.Type) []jsonField {
 	return members
 })
 
-// flattenFields returns the members of t, which is embedded in the structs outer.
+// flattenFields returns t's fields, including any in the structs that it embeds. outer lists the structs that t
+// is itself embedded in.
 func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 	if slices.Contains(outer, t) {
 		return nil
@@ -80,7 +81,7 @@ func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 	return members
 }
 
-// tagName returns the name in the JSON tag of f, or "" if encoding/json does not accept it.
+// tagName returns the name in f's JSON tag, or "" if encoding/json doesn't accept it.
 func tagName(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	for _, r := range name {
@@ -91,8 +92,8 @@ func tagName(f reflect.StructField) string {
 	return name
 }
 
-// marshalMethod returns the name of the method with which encoding/json encodes a value of t, or
-// "". It finds a method with a pointer receiver only if the value is addressable.
+// marshalMethod names the method that encoding/json uses to encode a value of type t, or returns "" if there's
+// none. It finds a pointer-receiver method only if the value is addressable.
 func marshalMethod(t reflect.Type, addressable bool) string {
 	if addressable {
 		t = reflect.PointerTo(t)
@@ -106,7 +107,7 @@ func marshalMethod(t reflect.Type, addressable bool) string {
 	return ""
 }
 
-// needsJSONCorrection reports whether the JSON of some value of a type may need a [jsonCorrector].
+// needsJSONCorrection reports whether any value of a type could need a [jsonCorrector].
 var needsJSONCorrection = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() != reflect.Struct {
@@ -134,8 +135,8 @@ var hasLockChanOrFunc = shape.Cached(func(t reflect.Type) bool {
 	}, func(t reflect.Type) bool { return marshalMethod(t, true) != "" })
 })
 
-// holdsOnlyData reports whether the unexported fields of a struct hold only data, as those of a price do,
-// and do not refer to other objects, such as a parent or a client.
+// holdsOnlyData reports whether a struct's unexported fields hold plain data, as a price's do, rather than
+// references to other objects, such as a parent or a client.
 var holdsOnlyData = shape.Cached(func(t reflect.Type) bool {
 	refers := func(t reflect.Type) bool {
 		return t.Kind() == reflect.Interface || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct

@@ -13,7 +13,7 @@ func JoinParts(parts ...string) (joined string) {
 	return joined
 }
 
-// SplitParts returns the parts that [AppendPart] has joined. ok is false if s is not a list of one or more parts.
+// SplitParts returns the parts that [AppendPart] joined. ok is false if s isn't a list of one or more parts.
 func SplitParts(s string) (parts []string, ok bool) {
 	for s != "" {
 		length, rest, found := strings.Cut(s, ":")

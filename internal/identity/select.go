@@ -40,8 +40,9 @@ func selectFields(doc []byte, fields []string) ([]byte, error) {
 
 var separatorRemover = strings.NewReplacer("_", "", "-", "", " ", "")
 
-// checkFieldSpelling is called for a selected name that an object lacks. It returns an error if the object has that name in another
-// spelling, such as amount_due for amountDue, unless the other spelling is selected too.
+// checkFieldSpelling looks for a typo when an object lacks a selected name. It returns an error if the object
+// has that name in another spelling, such as amount_due for amountDue, unless the other spelling is selected
+// too.
 func checkFieldSpelling(name string, members map[string]json.RawMessage, fields []string) error {
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
@@ -52,8 +53,8 @@ func checkFieldSpelling(name string, members map[string]json.RawMessage, fields 
 	return nil
 }
 
-// checkFieldExists returns an error if no value of the type t has the selected field. certain is false if
-// the type does not tell, as with a map.
+// checkFieldExists returns an error if no value of type t can have the selected field. certain is false if the
+// type alone doesn't settle it, as with a map.
 func checkFieldExists(t reflect.Type, field string) (certain bool, err error) {
 	for name := range strings.SplitSeq(field, ".") {
 		t = shape.Deref(t)
@@ -116,8 +117,8 @@ func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]js
 	return nil
 }
 
-// childByJSONName returns the field or map entry of v that has the given name in JSON. It returns the zero Value if a marshal
-// method has written the JSON of v.
+// childByJSONName returns v's field or map entry with the given JSON name. It returns the zero Value if a
+// marshal method wrote v's JSON.
 func childByJSONName(v reflect.Value, name string, at valueLocation) (reflect.Value, valueLocation) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		at.addressable = v.Kind() == reflect.Pointer
