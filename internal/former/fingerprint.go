@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// Fingerprints are the fingerprints that earlier versions of idem or of the program may have stored for a request.
+// Fingerprints are the fingerprints that earlier versions of idem or the program may have stored for a request.
 type Fingerprints struct {
 	OfOlderIdem []byte // see [identity.Fingerprints]
 	Sources     []FingerprintSource
@@ -22,7 +22,7 @@ type FingerprintSource interface {
 	Fingerprints(secret []byte) (identity.Fingerprints, error)
 }
 
-// Contains reports whether stored, the non-empty fingerprint of a record, is one of the former fingerprints.
+// Contains reports whether stored, a record's nonempty fingerprint, is one of the former fingerprints.
 func (f *Fingerprints) Contains(stored, secret []byte) (bool, error) {
 	if bytes.Equal(stored, f.OfOlderIdem) {
 		return true, nil
@@ -39,9 +39,9 @@ func (f *Fingerprints) Contains(stored, secret []byte) (bool, error) {
 	return false, nil
 }
 
-// retryWithFormerFingerprint handles an answer whose record has another fingerprint than the call. If the record's fingerprint is a
-// former fingerprint of the request, retryWithFormerFingerprint sets it in call and executes the call again. So the engine
-// and the drivers compare only one fingerprint.
+// retryWithFormerFingerprint handles a record whose fingerprint differs from the call's. If it's one of the
+// request's former fingerprints, the call adopts it and, unless the record already has an outcome, executes
+// again. That way, the engine and the drivers only ever compare one fingerprint.
 func (r *Request) retryWithFormerFingerprint(ctx context.Context, e *engine.Engine, call *engine.Call, a engine.Answer) (engine.Answer, error) {
 	same, err := r.FormerFingerprints.Contains(a.Record.Fingerprint, r.Operation.FingerprintSecret)
 	if err != nil {
@@ -61,7 +61,7 @@ func (r *Request) retryWithFormerFingerprint(ctx context.Context, e *engine.Engi
 		return a, err
 	}
 
-	// The record was removed, and a duplicate has made a new one.
+	// The record was removed, and a duplicate created a new one.
 	call.Fingerprint = current
 	return e.Execute(ctx, call)
 }
