@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The time limits of all requests to a store.
+// These time limits apply to all store requests.
 const (
 	// ReplyTimeout is how long a store may take to reply before idem suspects the connection.
 	ReplyTimeout = 5 * time.Second
@@ -16,8 +16,9 @@ const (
 	maxReplyTimeout = Longest / 2
 )
 
-// ReplyTimeoutFor returns the reply timeout for a request about a lease, whose tries count from 1. The first timeout is [ReplyTimeout], or a
-// third of a short lease, but at least a second. It doubles with each try, so that a store that is merely slow gets to reply.
+// ReplyTimeoutFor returns the reply timeout for a request that involves a lease, where try counts attempts from
+// 1. The first timeout is [ReplyTimeout], or a third of a short lease, but at least a second. It doubles with
+// each attempt, so that a store that's merely slow has a chance to reply.
 func ReplyTimeoutFor(lease time.Duration, try int) time.Duration {
 	first := min(max(lease/3, minReplyTimeout), ReplyTimeout)
 	return Backoff{First: first, Longest: maxReplyTimeout}.After(try)
@@ -33,7 +34,7 @@ func WithReplyTimeout(ctx context.Context, limit time.Duration) context.Context 
 	return context.WithValue(ctx, replyTimeoutKey{}, limit)
 }
 
-// ReplyTimeoutIn returns the reply timeout that [WithReplyTimeout] has set, or else [ReplyTimeout].
+// ReplyTimeoutIn returns the timeout set by [WithReplyTimeout], or [ReplyTimeout] by default.
 func ReplyTimeoutIn(ctx context.Context) time.Duration {
 	if limit, ok := ctx.Value(replyTimeoutKey{}).(time.Duration); ok {
 		return limit

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// replyWaitAfterCancel is how long a request has to return after its context has ended. After the end of its context, a call
-// can wait for a claim (25 ms), for the grace period (50 ms) and for the last request (25 ms), 100 ms in total.
+// replyWaitAfterCancel is how long a request has to return once its context is done. From that point, a call
+// can wait for a claim (25 ms), the grace period (50 ms), and the last request (25 ms), for 100 ms in total.
 const replyWaitAfterCancel = 25 * time.Millisecond
 
 // Reply holds the results of a request.
@@ -15,8 +15,8 @@ type Reply[T any] struct {
 	Err    error
 }
 
-// Request calls send and returns its results. If send has not returned 25 ms after the end of ctx, Request abandons it
-// and returns the error of ctx. The request then continues, and may still take effect.
+// Request calls send and returns its results. If send is still running 25 ms after ctx is done, Request
+// abandons it and returns ctx's error. The request then continues, and may still take effect.
 func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	if ctx.Done() == nil {
 		return send()
@@ -34,7 +34,7 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	return r.Result, r.Err
 }
 
-// Receive returns a value from c. ok is false if no value has arrived 25 ms after the end of ctx.
+// Receive waits for a value from c. It gives up and returns false 25 ms after ctx is done.
 func Receive[T any](ctx context.Context, c <-chan T) (value T, ok bool) {
 	select {
 	case value = <-c:

@@ -1,4 +1,4 @@
-// Package wait has the ways in which idem waits: between two tries, for an event, and for the reply to a request.
+// Package wait provides helpers for waiting between attempts, for an event, and for a request's reply.
 package wait
 
 import (
@@ -32,13 +32,13 @@ func Jitter(d time.Duration) time.Duration {
 	return d/2 + rand.N(d+1) //nolint:gosec // no secret
 }
 
-// Sleep waits for d, or until ctx ends. It returns false if ctx has ended.
+// Sleep waits for d or until ctx is done. It returns false if ctx is done.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	For(ctx, nil, d)
 	return ctx.Err() == nil
 }
 
-// For waits until the channel is closed, and returns true. It returns false after d, or when ctx ends.
+// For waits for the channel to be closed and returns true. It returns false if d passes or ctx is done first.
 func For(ctx context.Context, event <-chan struct{}, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
