@@ -9,9 +9,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Many stores keep a record's deletion time apart from the record, as an indexed column or a TTL. If a write gets that time
-// wrong, every response is correct until the record suddenly disappears. So a case plays many stories on one store, then moves
-// the clock to just before the end of each record, purges, and checks that the record is intact.
+// Many stores keep a record's deletion time apart from the record, as an indexed column or a TTL. If a write
+// gets that time wrong, every response is correct until the record suddenly disappears. To catch this, a case
+// plays many stories on one store, then moves the clock to just before each record's end, purges, and checks
+// that the record is intact.
 
 const (
 	day  = 24 * time.Hour
