@@ -17,8 +17,8 @@ import (
 // clock first, the wait uses up part of the lease.
 const defaultSlowClaimThreshold = 100 * time.Millisecond
 
-// Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted. Claiming a
-// key that was released, or whose lease has expired, takes two.
+// Claim implements [driver.Driver]. It takes one round trip, and writes nothing unless the claim is granted.
+// Claiming a key that was released, or whose lease expired, takes two.
 func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := cmp.Or(p.Validate(), checkSize(p.Input)); err != nil {
 		return driver.ClaimResult{}, err
