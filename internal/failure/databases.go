@@ -2,7 +2,7 @@ package failure
 
 import "slices"
 
-// This file recognizes errors from databases other than the SQL and Redis servers that have their own files.
+// This file recognizes errors from MongoDB, Cassandra, and SQL Server.
 
 var (
 	transientMongoLabels = []string{
