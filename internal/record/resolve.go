@@ -2,7 +2,7 @@ package record
 
 import "github.com/idem-go/idem/driver"
 
-// Show describes the record's current state for operators, under the key k. It returns false if the key is [Free].
+// Show describes the record's current state, under the key k. It returns false if the key is [Free].
 func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 	state, until := r.StateAt(c)
 	if state == Free {
