@@ -16,8 +16,8 @@ import (
 // A fingerprint consists of
 //
 //	1 byte     the version, 1
-//	3 bytes    the beginning of the hash of the secret; zeros if there is no secret
-//	32 bytes   the hash of the kind of the request and of its canonical form:
+//	3 bytes    the start of the secret's hash, or zeros if there's no secret
+//	32 bytes   the hash of the request's kind and canonical form:
 //	           SHA-256, or HMAC-SHA256 if there is a secret
 //
 // Fingerprints whose first 4 bytes differ aren't compared, which lets the version or the secret change while
