@@ -36,12 +36,12 @@ func (f *Fast[C]) describeEndAfterTimeout(timeout FastResponse, err error, lent 
 		return chain.End{}
 	}
 
-	if f.TimeoutStyle != TimeoutIsSeparate && !f.stripTimeoutResponse(timeout) {
-		return chain.End{Fate: chain.Lost}
-	}
 	// An untouched response doesn't prove a success. Logging middleware often passes the handler's error to
 	// the app's error handler and returns nil, but since Fiber 3.6, the app writes nothing after a timeout.
-	if f.Response.StatusCode() == f.initialStatus && len(f.Response.Body()) == 0 {
+	if f.Response.StatusCode() == f.initialStatus && !f.hasBody() {
+		return chain.End{Fate: chain.Lost}
+	}
+	if f.TimeoutStyle != TimeoutIsSeparate && !f.stripTimeoutResponse(timeout) {
 		return chain.End{Fate: chain.Lost}
 	}
 	return chain.End{}
@@ -81,24 +81,34 @@ func (f *Fast[C]) innerDeadlinePassed(lent *lend.Context) (passed bool) {
 // stripTimeoutResponse recovers the handler's response after earlier timeout middleware may have written
 // into the same one. It returns false if it can't tell what the handler sent.
 func (f *Fast[C]) stripTimeoutResponse(timeout FastResponse) bool {
-	body, _ := bytes.CutPrefix(f.Response.Body(), timeout.Body())
+	if !f.Response.IsBodyStream() {
+		f.Response.SetBody(bytes.Clone(bytes.TrimPrefix(f.Response.Body(), timeout.Body())))
+	}
 	if f.Response.StatusCode() == timeout.StatusCode() {
 		// The handler set either no status or the timeout's. The first is assumed only for the default 408,
 		// which the middleware is known to have written, and which isn't how a handler declines a payment.
 		// If the timeout's body differs, the handler may have written a failure that the 408 replaced.
 		isDefault := timeout.StatusCode() == http.StatusRequestTimeout && string(timeout.Body()) == http.StatusText(http.StatusRequestTimeout)
-		if f.TimeoutStyle != TimeoutOverwrites || !isDefault {
+		if f.TimeoutStyle != TimeoutOverwrites || !isDefault || !f.hasBody() {
 			return false
 		}
 		f.Response.SetStatusCode(f.initialStatus)
 	}
-	f.Response.SetBody(bytes.Clone(body))
 	return true
 }
 
+// hasBody doesn't read a stream, because fasthttp's Body method would turn a read error into the body.
+func (f *Fast[C]) hasBody() bool {
+	return f.Response.IsBodyStream() || len(f.Response.Body()) > 0
+}
+
 // wasIgnoredAfterTimeout reports whether the router's error handler left the response as it was before,
-// because a timeout had already been sent. That response says nothing about the error.
+// because a timeout had already been sent. That response says nothing about the error, unless the handler
+// itself wrote a failure.
 func (f *Fast[C]) wasIgnoredAfterTimeout(before *responseBuffer) bool {
-	_, timedOut := f.Timeout()
-	return timedOut && f.Response.StatusCode() == before.status && bytes.Equal(f.Response.Body(), before.body.Bytes())
+	timeout, timedOut := f.Timeout()
+	if !timedOut || before.status >= http.StatusBadRequest && before.status != timeout.StatusCode() {
+		return false
+	}
+	return f.Response.StatusCode() == before.status && bytes.Equal(f.Response.Body(), before.body.Bytes())
 }
