@@ -30,7 +30,9 @@ func (asLongList) json() string  { return `[[1,2],{"a":1},3]` }
 func (asEmptyList) json() string { return `[]` }
 func (asString) json() string    { return `"text"` }
 func (asEscape) json() string    { return `{"a":["\ufffd"]}` }
-func (asFields) json() string    { return `{"List":{"a":1},"Map":[1,2],"Array":[1,2,3],"Any":{"a":[1,2]}}` }
+func (asFields) json() string {
+	return `{"List":{"a":1},"Map":[1,2],"Array":[1,2,3],"Any":{"a":[1,2]}}`
+}
 
 func write[D document](e *jsontext.Encoder) error {
 	var d D
@@ -111,6 +113,31 @@ func TestValuesUnderTheNewKindsOfMapKeysAreCompared(t *testing.T) {
 		testenv.Must(t, err)
 		if bytes.Equal(one.Current, other.Current) {
 			t.Errorf("%s: different amounts have the same fingerprint", name)
+		}
+	}
+}
+
+// encoding/json calls neither of these methods in the test below, so it encodes the text itself.
+type (
+	note  struct{ Text string }
+	label string
+)
+
+func (*note) MarshalJSON() ([]byte, error) { return []byte(`"note"`), nil }
+func (label) MarshalJSON() ([]byte, error) { return []byte(`"label"`), nil }
+
+func TestInvalidUTF8IsRejectedWhereMarshalJSONIsNotCalled(t *testing.T) {
+	t.Parallel()
+	for name, request := range map[string]func(text string) any{
+		"pointer receiver":          func(text string) any { return note{text} },
+		"pointer receiver in a map": func(text string) any { return map[string]note{"a": {text}} },
+		"map key":                   func(text string) any { return map[label]int{label(text): 1} },
+	} {
+		if _, err := identity.Fingerprint(nil, request("M\xfcller")); err == nil {
+			t.Errorf("%s: invalid UTF-8 was accepted", name)
+		}
+		if _, err := identity.Fingerprint(nil, request("M\uFFFDller")); err != nil {
+			t.Errorf("%s: valid text was rejected: %v", name, err)
 		}
 	}
 }
