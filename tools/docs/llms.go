@@ -64,7 +64,8 @@ Rules for Enlist:
 - Code before the commit can run more than once, so send a key to any service that it calls.
 - Once the transaction commits, the handler never runs again for that key, so a crash or an error skips the code after the commit.
   To be sure that an email or event is sent, enqueue it with idem.Later before the commit, using the context that Enlist returned.
-  Don't pass that context to idem after the commit.
+  Don't pass that context to idem after the commit. Create the job on a separate AtLeastOnce operation that uses the same store
+  and doesn't have WithOwnTransaction, and run that operation's Resume.
 - If the handler commits and then crashes or fails, retries receive 409 response_omitted, or idem.ErrResultOmitted in Go. The client
   must look up the result instead of sending a new key.
 - Set a timeout inside the handler, because it keeps running after its client disconnects.
