@@ -39,8 +39,8 @@ func (r *Record) Show(k driver.Key, c Clock) (shown driver.Record, found bool) {
 	return shown, true
 }
 
-// Resolve applies an operator's action to a readable record, following the contract of
-// [driver.Resolver.Resolve]. [driver.ResolveDiscard] never applies to a readable record.
+// Resolve applies p's action to a readable record, following the contract of [driver.Resolver.Resolve].
+// [driver.ResolveDiscard] never applies to a readable record.
 //
 // If eraseSteps is true, the driver stores the record first, and then deletes the key's finished steps from
 // every generation up to and including the record's Fence.

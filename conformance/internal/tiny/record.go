@@ -53,7 +53,7 @@ func (r Record) At(now time.Time) (driver.State, time.Time) {
 	return 0, farFuture
 }
 
-// isDeletable reports whether Purge may delete the record.
+// isDeletable reports whether the record may be deleted.
 func (r Record) isDeletable(now time.Time) bool {
 	if _, ok := r.unfinishedSince(now); ok {
 		return false
