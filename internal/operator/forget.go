@@ -20,8 +20,8 @@ func (t *Target) Forget(ctx context.Context) error {
 	return t.deleteLastFailure(ctx)
 }
 
-// forgetRecordOrJob forgets the record of the key. If there is no record, it forgets the job of the handler that the first scope
-// may name.
+// forgetRecordOrJob forgets the key's record. If there's none, the first scope may name a job handler, so it
+// forgets that handler's job instead.
 func (t *Target) forgetRecordOrJob(ctx context.Context) error {
 	_, found, err := t.inspect(ctx)
 	if found || hasCause(err, driver.ErrCorrupt) || hasCause(err, errors.ErrUnsupported) {
@@ -35,7 +35,7 @@ func (t *Target) forgetRecordOrJob(ctx context.Context) error {
 	}
 
 	t.Key, t.IsJob = t.JobKey, true
-	if t.ExpectedFence != 0 { // the caller has inspected a record: forget the job only if it is that record
+	if t.ExpectedFence != 0 { // the caller inspected a record, so forget the job only if it's that record
 		if job, _, err := t.inspect(ctx); err != nil || job.Fence != t.ExpectedFence {
 			return err
 		}
@@ -70,8 +70,8 @@ func (t *Target) forget(ctx context.Context) error {
 	return t.resolve(ctx, p)
 }
 
-// eraseExpired forgets a key for which Inspect finds no record. The store may still hold the data of an expired record, which
-// eraseExpired erases if the driver has [driver.FeatureErase].
+// eraseExpired forgets a key for which Inspect finds no record. The store may still hold an expired record's
+// data, which eraseExpired erases if the driver has [driver.FeatureErase].
 func (t *Target) eraseExpired(ctx context.Context) error {
 	if !t.Caps.Features.Has(driver.FeatureErase) {
 		return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveForget}) // sends nothing, but drops the key from the cache
@@ -79,7 +79,7 @@ func (t *Target) eraseExpired(ctx context.Context) error {
 	return t.resolve(ctx, driver.ResolveParams{Action: driver.ResolveErase})
 }
 
-// hasCause reports whether err is a problem that target has caused.
+// hasCause reports whether err is an [engine.Problem] caused by target.
 func hasCause(err, target error) bool {
 	p, ok := err.(*engine.Problem) //nolint:errorlint // this package wraps none
 	return ok && errors.Is(p.Err, target)

@@ -7,14 +7,14 @@ import (
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// RecentRuns holds what this process knows about the recent runs of an operation, and the store does not. A [Target] uses it to reject
-// mistakes. It may be used concurrently.
+// RecentRuns holds what this process knows about an operation's recent runs that the store doesn't. A [Target]
+// uses it to reject mistakes. It's safe for concurrent use.
 type RecentRuns struct {
-	resultTypes     recentRunCache[*outcome.Type] // the result types of recent runs that have ended without an outcome
-	inspectedStates recentRunCache[driver.State]  // what Inspect has last returned
+	resultTypes     recentRunCache[*outcome.Type] // for recent runs that ended without an outcome
+	inspectedStates recentRunCache[driver.State]  // what Inspect last returned
 }
 
-// AddResultType remembers the result type of a run that has ended without an outcome.
+// AddResultType remembers the result type of a run that ended without an outcome.
 func (r *RecentRuns) AddResultType(key driver.Key, fence int64, t *outcome.Type) {
 	r.resultTypes.put(runID{key, fence}, t)
 }
@@ -25,10 +25,10 @@ type runID struct {
 	fence int64
 }
 
-// recentRunCacheSize is how many runs a [recentRunCache] remembers at least. It holds up to twice as many.
+// recentRunCacheSize is the minimum number of runs that a [recentRunCache] remembers. It holds up to twice as many.
 const recentRunCacheSize = 1024
 
-// recentRunCache holds a value for each of the latest runs. It may be used concurrently.
+// recentRunCache holds a value for each of the latest runs. It's safe for concurrent use.
 type recentRunCache[V any] struct {
 	mu           sync.Mutex
 	newer, older map[runID]V

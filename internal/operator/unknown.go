@@ -60,7 +60,7 @@ func ListUnknown(ctx context.Context, d driver.Driver, keySpace string) iter.Seq
 	}
 }
 
-// listAll yields the records of all pages, and stops after the first error.
+// listAll yields the records from every page, and stops after the first error.
 func listAll(ctx context.Context, d driver.Driver, p driver.ListParams) iter.Seq2[*driver.Record, error] {
 	return func(yield func(*driver.Record, error) bool) {
 		lister, ok := driver.As[driver.Lister](d)
