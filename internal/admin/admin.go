@@ -1,6 +1,6 @@
-// Package admin is for operators: it lists the records of a store, shows their outcomes as
-// JSON, and changes records by hand. It works with the records of every program, because it
-// needs only the driver, not the operations.
+// Package admin implements the operator tools that list a store's records, show their outcomes as JSON, and
+// change them by hand. It works with any program's records, because it needs only the driver, not the
+// operations.
 package admin
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Store gives access to the records of a driver. It may be used concurrently.
+// Store gives operators access to a driver's records. It's safe for concurrent use.
 type Store struct {
 	driver driver.Driver
 	audit  AuditFunc
 }
 
-// New returns a Store with the records of d. It calls audit for each change that an operator
-// makes. If audit is nil, changes are logged to [slog.Default].
+// New returns a Store for d's records. It calls audit for each change that an operator makes. If audit is nil,
+// changes are logged to [slog.Default].
 func New(d driver.Driver, audit AuditFunc) *Store {
 	if audit == nil {
 		audit = LogTo(slog.Default())
@@ -30,7 +30,7 @@ func New(d driver.Driver, audit AuditFunc) *Store {
 	return &Store{driver: d, audit: audit}
 }
 
-// Record describes the record of a key.
+// Record describes a key's record for an operator.
 type Record struct {
 	Name
 
@@ -39,17 +39,17 @@ type Record struct {
 	Guarantee   driver.Guarantee
 	Fence       int64
 	Attempt     int
-	Owner       string    // the process that last claimed the key; empty: not known
-	ClaimedAt   time.Time // when the last run began, by the store's clock
-	CompletedAt time.Time // zero: the run has not ended
+	Owner       string    // the process that last claimed the key, if known
+	ClaimedAt   time.Time // when the last run started, by the store's clock
+	CompletedAt time.Time // zero until the run ends
 	LeaseLeft   time.Duration
-	LifeLeft    time.Duration // until the record expires; [driver.RetainForever]: never
+	LifeLeft    time.Duration // until the record expires, or [driver.RetainForever]
 	Outcome     *Outcome      // set by [Store.Show] if the key has one
 
 	// These fields are set by [Store.Show].
 	State driver.State
-	Steps []driver.Step // the finished steps that the store can list, the oldest first
-	Call  *Call         // nil unless the key is that of a call of idem.Later that can still run
+	Steps []driver.Step // the finished steps that the store can list, oldest first
+	Call  *Call         // nil unless the key belongs to an idem.Later job that can still run
 	Note  string        // what is wrong with the record, or why its steps cannot be listed
 
 	// HasCommitMark means that an enlisted transaction committed, and that the row it added still keeps the function from running
@@ -57,14 +57,13 @@ type Record struct {
 	HasCommitMark bool
 }
 
-// ErrUnsupported is returned if the driver does not support what an operator
-// asks for.
+// ErrUnsupported is returned if the driver doesn't support an operator's request.
 var ErrUnsupported = errors.ErrUnsupported
 
-// ErrNotFound is returned if there is no record of the key.
+// ErrNotFound is returned if the key has no record.
 var ErrNotFound = errors.New("no record found, but the function may have run; check the key, operation, and scopes, or whether the record expired")
 
-// Show returns the record of a key, with its outcome. It returns [ErrNotFound] if there is none.
+// Show returns a key's record, including its outcome. It returns [ErrNotFound] if there's none.
 func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	i, err := driverAs[driver.Inspector](s, "show")
 	if err != nil {
@@ -101,7 +100,7 @@ func (s *Store) Show(ctx context.Context, key driver.Key) (Record, error) {
 	return r, nil
 }
 
-// finishedSteps returns the finished steps of a record, the oldest first.
+// finishedSteps returns a record's finished steps, oldest first.
 func (s *Store) finishedSteps(ctx context.Context, r *driver.Record) ([]driver.Step, error) {
 	keeper, ok := driver.As[driver.StepKeeper](s.driver)
 	if !ok {
@@ -114,7 +113,7 @@ func (s *Store) finishedSteps(ctx context.Context, r *driver.Record) ([]driver.S
 	return res.Steps, err
 }
 
-// newRecord returns the record without its outcome.
+// newRecord converts a driver's record, leaving out its outcome.
 func newRecord(r *driver.Record) Record {
 	return Record{
 		Name: NameOf(r.Key), Stored: r.Key, Status: statusOf(r), Guarantee: r.Guarantee, Fence: r.Fence, Attempt: r.Attempt,

@@ -9,10 +9,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Backlog sums up the calls of idem.Later that have no outcome yet: those that wait, and those that are running.
+// Backlog summarizes the idem.Later jobs that have no outcome yet, whether they're waiting or running.
 type Backlog struct {
 	Calls int
-	Since time.Time // when the oldest call was stored
+	Since time.Time // when the oldest job was stored
 }
 
 // add counts the record if it is a job without an outcome, and reports whether it is the oldest job so far.
@@ -29,13 +29,13 @@ func (b *Backlog) add(r *driver.Record) (oldest bool) {
 	return oldest
 }
 
-// Function sums up the calls of one function of idem.Later that have not succeeded.
+// Function summarizes one idem.Later function's jobs that haven't succeeded.
 type Function struct {
 	Backlog
 
 	Operation, Name string
-	Oldest          driver.Key // the key of the oldest job in Backlog
-	DeadLetters     int        // the number of dead letters, not counting those whose failure is encrypted
+	Oldest          driver.Key // the oldest job in Backlog
+	DeadLetters     int        // excludes any whose failure is encrypted
 }
 
 // jobsByOperationAndName holds a [Function] for each operation and name.

@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/syntax"
 )
 
-// The reasons why a record is not changed.
+// These errors explain why a record wasn't changed.
 var (
 	ErrChanged    = errors.New("the record changed since you last saw it; check it again")
 	ErrRunning    = errors.New("a call is running with this key; wait for it to finish")
@@ -22,7 +22,7 @@ var (
 	ErrCommitted  = errors.New("the key's transaction committed, so it cannot be recorded as not run")
 )
 
-// Reason says who changes a record, and why. Both are required.
+// Reason identifies who is changing a record and why. Both are required.
 type Reason struct{ Who, Why string }
 
 func (r Reason) check() error {
@@ -32,14 +32,14 @@ func (r Reason) check() error {
 	return nil
 }
 
-// Finding says what an operator has found out about a key whose status is unknown.
-// [FoundSuccess], [FoundFailure] and [FoundNotRun] return one.
+// Finding is an operator's conclusion about a key whose status is unknown. Create one with [FoundSuccess],
+// [FoundFailure], or [FoundNotRun].
 type Finding struct {
 	description string
 	action      driver.ResolveAction
 	outcome     []byte
 
-	result              []byte // the JSON in outcome; nil: the finding is not a result
+	result              []byte // the JSON in outcome, or nil if the finding isn't a result
 	isResponse          bool
 	skipResultKindCheck bool
 }
@@ -53,8 +53,8 @@ func (f Finding) Unchecked() Finding {
 // Ends reports whether the finding is an outcome, after which the function does not run again.
 func (f Finding) Ends() bool { return f.action == driver.ResolveCompleted }
 
-// FoundSuccess says that the function succeeded. Duplicates get the result, which each program reads
-// into its own type. FoundSuccess returns an error if result is not a single JSON value.
+// FoundSuccess declares that the function succeeded. Duplicates receive the result, which each program decodes
+// into its own type. FoundSuccess returns an error if result isn't a single JSON value.
 func FoundSuccess(result []byte) (Finding, error) {
 	var value json.RawMessage
 	if err := json.Unmarshal(syntax.Text(result), &value); err != nil {
@@ -63,18 +63,19 @@ func FoundSuccess(result []byte) (Finding, error) {
 	return Finding{description: "succeeded", action: driver.ResolveCompleted, outcome: outcome.FromOperator(value), result: value}, nil
 }
 
-// FoundFailure says that the function failed. Duplicates get an *idem.ReplayedError with the text.
+// FoundFailure declares that the function failed. Duplicates receive an *idem.ReplayedError with the given message.
 func FoundFailure(text string) Finding {
 	return Finding{description: "failed", action: driver.ResolveCompleted, outcome: outcome.FailureFromOperator(text)}
 }
 
-// FoundNotRun says that the function had no effect. The next call runs it.
+// FoundNotRun declares that the function had no effect, so the next call runs it.
 func FoundNotRun() Finding { return Finding{description: "not run", action: driver.ResolveNotRun} }
 
-// Resolve records what an operator has found out about a key without an outcome. The record never expires.
-// The parameter shown is the record that the operator saw; only its Stored, Fence and Status fields are used.
-// If the record does not allow the change, Resolve returns [ErrNotFound], [ErrChanged], [ErrRunning],
-// [ErrNotUnknown], [ErrCommitted] or [ErrWrongKind].
+// Resolve records an operator's finding about a key that has no outcome. The resulting record never expires.
+// shown is the record that the operator saw, and only its Stored, Fence, and Status fields are used.
+//
+// If the record doesn't allow the change, Resolve returns [ErrNotFound], [ErrChanged], [ErrRunning],
+// [ErrNotUnknown], [ErrCommitted], or [ErrWrongKind].
 func (s *Store) Resolve(ctx context.Context, shown Record, f Finding, why Reason) error {
 	if shown.Status == Running {
 		return fmt.Errorf("%w because its status is running; if its process crashed, wait for the lease to expire", ErrNotUnknown)
@@ -107,9 +108,9 @@ func (s *Store) resolveWithFinding(ctx context.Context, verb string, shown Recor
 		driver.ResolveParams{Action: f.action, Outcome: f.outcome, Retention: driver.RetainForever}, why)
 }
 
-// Forget deletes a record, so that the next call runs the function as if the key were new. The parameter
-// shown has the same meaning as in [Store.Resolve]. If the record's state does not allow the deletion,
-// Forget returns [ErrNotFound], [ErrChanged] or [ErrRunning].
+// Forget deletes a record, so that the next call runs the function as if the key were new. shown has the same
+// meaning as in [Store.Resolve]. If the record's state doesn't allow the deletion, Forget returns
+// [ErrNotFound], [ErrChanged], or [ErrRunning].
 func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
 	p := driver.ResolveParams{Action: driver.ResolveForget}
 	if shown.Status == Damaged && s.Corrects() {
@@ -118,7 +119,8 @@ func (s *Store) Forget(ctx context.Context, shown Record, why Reason) error {
 	return s.applyResolution(ctx, "forget", shown, p, why)
 }
 
-// applyResolution applies the action of p to the record that the operator saw.
+// applyResolution carries out an operator's decision, such as marking a call as not run. If the record changed
+// since the operator saw it, the decision may no longer be right, so it fails with [ErrChanged].
 func (s *Store) applyResolution(ctx context.Context, action string, shown Record, p driver.ResolveParams, why Reason) error {
 	return s.changeAndAudit(ctx, action, shown, why, func(r driver.Resolver, now *Record) error {
 		if err := now.checkAction(p.Action); err != nil {
@@ -148,8 +150,8 @@ func (s *Store) changeAndAudit(ctx context.Context, action string, shown Record,
 		return err
 	}
 	shown.Name = NameOf(shown.Stored)
-	// The run that the operator has seen may have ended since, with an outcome. That leaves the fence
-	// unchanged, so compare the status too.
+	// The run that the operator saw may have stored an outcome since then. That leaves the fence unchanged, so
+	// compare the status too.
 	now, err := s.Show(ctx, shown.Stored)
 	if err == nil && (now.Fence != shown.Fence || now.Status != shown.Status) {
 		err = fmt.Errorf("expected status %s (fence %d), found %s (fence %d): %w", shown.Status, shown.Fence, now.Status, now.Fence, ErrChanged)
@@ -174,20 +176,19 @@ func sendResolve(ctx context.Context, r driver.Resolver, p driver.ResolveParams)
 	return ErrChanged
 }
 
-// Change is an entry of the audit log.
+// Change is an audit log entry.
 type Change struct {
 	Reason
 
-	Action string // for example "forget", "resolve as not run" or "correct to HTTP 201"
+	Action string // for example, "forget", "resolve as not run", or "correct to HTTP 201"
 	Record Record // as it was shown to the operator
-	Err    error  // why the change has failed; nil: it was made
+	Err    error  // why the change failed, or nil if it succeeded
 }
 
-// AuditFunc writes an entry of the audit log. It is called after each attempt to change a record.
+// AuditFunc writes an audit log entry. It's called after each attempt to change a record.
 type AuditFunc func(ctx context.Context, c Change)
 
-// LogTo returns an AuditFunc that logs each change: at level Info if it succeeded, and at level Warn
-// otherwise.
+// LogTo returns an AuditFunc that logs each change, at Info level if it succeeded and at Warn level otherwise.
 func LogTo(l *slog.Logger) AuditFunc {
 	return func(ctx context.Context, c Change) {
 		level, text := slog.LevelInfo, "idem: an operator has changed a record"

@@ -52,8 +52,8 @@ func (r Record) CommittedWithoutResult() bool {
 
 func (r Record) endedWithoutResult() bool { return r.Outcome != nil && r.Outcome.OnlyCommitted }
 
-// ExplainCommit says what a retry receives now that the key's transaction committed, as a lowercase clause. It returns "" if
-// there was no commit, or if the status's usual explanation still holds.
+// ExplainCommit describes what a retry receives now that the key's transaction committed, as a lowercase
+// clause. It returns "" if there was no commit, or if the status's usual explanation still holds.
 func (r Record) ExplainCommit() string {
 	switch {
 	case r.CommittedWithoutResult():
@@ -71,7 +71,7 @@ func (r Record) ExplainCommit() string {
 	return ""
 }
 
-// CheckFinding returns [ErrCommitted] if f says that the function didn't run, although r's transaction committed.
+// CheckFinding returns [ErrCommitted] if f claims that the function didn't run even though r's transaction committed.
 func (r Record) CheckFinding(f Finding) error { return r.checkAction(f.action) }
 
 func (r Record) checkAction(action driver.ResolveAction) error {

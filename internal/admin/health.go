@@ -12,26 +12,26 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// Health says whether a store can be used.
+// Health describes whether a store is fit for use.
 type Health struct {
 	Driver     string
 	Guarantees []Fitness     // one for each guarantee that the driver supports
-	RoundTrip  time.Duration // the shortest time that a read took; 0: not measured
-	ClockAhead time.Duration // how far the store's clock is ahead of the local clock; below 0: it is behind
+	RoundTrip  time.Duration // the fastest read, or 0 if not measured
+	ClockAhead time.Duration // how far the store's clock is ahead of the local one; negative if it's behind
 	Problem    string        // why a key could not be claimed and released; empty on success, or if skipped because AtLeastOnce has a Problem
 
 	UsesLocalClock bool // leases depend on the local clock, and Verify warns if that clock is wrong
 	ClockUnknown   bool // the store didn't report its time, so ClockAhead means nothing
 }
 
-// Fitness says whether the settings of a store uphold a guarantee.
+// Fitness describes whether a store's settings uphold a guarantee.
 type Fitness struct {
 	Guarantee driver.Guarantee
-	Problem   string   // what has to be changed so that the guarantee holds; empty: it holds
+	Problem   string   // what must change for the guarantee to hold, or empty if it holds
 	Warnings  []string // what should be changed
 }
 
-// Fit reports whether the store can be used with all guarantees of its driver.
+// Fit reports whether the store can be used with every guarantee that its driver supports.
 func (h *Health) Fit() bool {
 	for _, f := range h.Guarantees {
 		if f.Problem != "" {
@@ -41,8 +41,9 @@ func (h *Health) Fit() bool {
 	return h.Problem == ""
 }
 
-// Examine checks the settings of the store for each guarantee. It then claims and releases a new key to test
-// permissions and to compare the store's clock with the local clock. It returns an error if the store does not answer.
+// Examine checks the store's settings for each guarantee. It then claims and releases a new key to test
+// permissions and to compare the store's clock with the local one. It returns an error if the store doesn't
+// respond.
 func (s *Store) Examine(ctx context.Context) (Health, error) {
 	caps := s.driver.Capabilities()
 	h := Health{Driver: caps.Name}
@@ -66,7 +67,7 @@ func (s *Store) Examine(ctx context.Context) (Health, error) {
 		usable = usable && (f.Problem == "" || g != driver.AtLeastOnce)
 		h.Guarantees = append(h.Guarantees, f)
 	}
-	if usable { // otherwise the Problem of AtLeastOnce already says what is wrong
+	if usable { // otherwise, AtLeastOnce's Problem already explains what's wrong
 		h.probeStore(ctx, s.driver)
 	}
 	if measure := traits.Of(s.driver).ServerClockAhead; usable && measure != nil {
@@ -81,7 +82,7 @@ func (s *Store) Examine(ctx context.Context) (Health, error) {
 	return h, nil
 }
 
-// probeStore reads, claims and releases a key. It records the fastest read, the store's clock offset and
+// probeStore reads, claims, and releases a test key. It records the fastest read, the store's clock offset, and
 // any failure in h.
 func (h *Health) probeStore(ctx context.Context, d driver.Driver) {
 	p := driver.ClaimParams{
@@ -112,7 +113,7 @@ func (h *Health) probeStore(ctx context.Context, d driver.Driver) {
 		h.Problem = fmt.Sprintf("cannot release a test key: %v", err)
 		return
 	}
-	if r, ok := driver.As[driver.Resolver](d); ok { // forget the test key, so that lists of records do not show it
+	if r, ok := driver.As[driver.Resolver](d); ok { // forget the test key so that it doesn't show up in lists
 		_, _ = r.Resolve(ctx, driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: engine.RecordFormat})
 	}
 }

@@ -9,30 +9,30 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// Call is what the store knows about a call of idem.Later that has not succeeded.
+// Call is what the store knows about an idem.Later job that hasn't succeeded.
 type Call struct {
 	StoredAt  time.Time
-	NextTry   time.Time // zero: the job is not waiting, or the driver does not report due times
-	LastError *Outcome  // nil: none is stored
+	NextTry   time.Time // zero if the job isn't waiting or the driver doesn't report due times
+	LastError *Outcome  // nil if none is stored
 	FailedAt  time.Time // when the last error was stored
-	Input     *Outcome  // nil: the call is running, or the driver does not tell
+	Input     *Outcome  // nil if the job is running or the driver doesn't report it
 
-	DeadLetter bool // the call has failed permanently, and its input is kept
+	DeadLetter bool // the job failed permanently, and its input is kept
 
-	input []byte // the stored form of the input of a dead letter
+	input []byte // a dead letter's input in its stored form
 }
 
 // overdueAfter is how long a job may stay due before it counts as overdue.
 const overdueAfter = time.Minute
 
-// Overdue reports whether Resume should have run the call some time ago.
+// Overdue reports whether Resume should have run the job some time ago.
 func (c *Call) Overdue() bool { return !c.NextTry.IsZero() && time.Since(c.NextTry) > overdueAfter }
 
-// WhyOverdue lists the reasons for which a call is [Call.Overdue].
+// WhyOverdue lists the possible reasons that a job is [Call.Overdue].
 const WhyOverdue = "No process has picked up this job. Check that Resume is running and that a handler still has this name (see WithFormerName), " +
 	"then search the log for \"not resumed\" and \"resumed calls hang\". A long backlog can also delay it."
 
-// Function returns the name of the function of idem.Later that the key belongs to, or "" if it is no such key.
+// Function names the idem.Later function that the key belongs to, or returns "" if the key isn't a job's.
 func (n Name) Function() string {
 	if len(n.Scopes) > 1 && n.Scopes[1] == identity.LaterScope {
 		return n.Scopes[0]
@@ -40,16 +40,17 @@ func (n Name) Function() string {
 	return ""
 }
 
-// isJobKey reports whether the key is that of a job of idem.Later.
+// isJobKey reports whether the key belongs to an idem.Later job.
 func isJobKey(k driver.Key) bool { return NameOf(k).Function() != "" }
 
-// Unsent reports whether the record holds the only copy of a call of idem.Later, which [Store.Retry] can run.
+// Unsent reports whether the record holds the only copy of an idem.Later job that [Store.Retry] can run.
 func (r Record) Unsent() bool { return r.Status == Waiting || r.Call != nil && r.Call.DeadLetter }
 
-// OnlyCopy reports whether the record holds the only copy of a call of idem.Later that may not have been carried out.
+// OnlyCopy reports whether the record holds the only copy of an idem.Later job that may not have been carried out.
 func (r Record) OnlyCopy() bool { return r.Unsent() || r.Status == Unknown && r.Function() != "" }
 
-// describeJob describes a job of idem.Later. It returns nil if the job has ended, and its input is gone.
+// describeJob gathers an idem.Later job's input, last error, and next attempt. It returns nil if the job ended
+// and its input is gone.
 func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*Call, error) {
 	r := &seen.Record
 	last, err := engine.ReadLastFailure(ctx, s.driver, r)
@@ -74,7 +75,7 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 		c.LastError = decodeForDisplay(last.Failure, "error")
 		c.FailedAt = last.WrittenAt
 	}
-	// The job's due time in the store includes the backoff only after Resume has read the job, so compute it from the last failure.
+	// The store's due time includes the backoff only after Resume reads the job, so compute it from the last failure.
 	pauseEnd := last.WrittenAt.Add(last.Pause)
 	if last.Fence == r.Fence && !seen.Resolved && !c.NextTry.IsZero() && pauseEnd.After(c.NextTry) {
 		c.NextTry = pauseEnd
@@ -82,9 +83,9 @@ func (s *Store) describeJob(ctx context.Context, seen *driver.InspectResult) (*C
 	return c, nil
 }
 
-// isDeadLetter reports whether last holds the input of the run whose permanent failure has ended the job.
+// isDeadLetter reports whether last holds the input from the run whose permanent failure ended the job.
 func isDeadLetter(r *driver.Record, last *engine.LastFailure) bool {
 	ended := r.State == driver.StateCompleted && r.Fence == last.Fence
-	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == last.Fence+1 // Retry has stopped half way
+	reopened := r.State == driver.StateReleased && !r.Unfinished && r.Fence == last.Fence+1 // Retry stopped halfway
 	return len(last.Input) > 0 && (ended || reopened)
 }

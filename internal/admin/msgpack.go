@@ -15,11 +15,11 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// maxMsgpackDepth is how deeply the values of package codec may be nested.
+// maxMsgpackDepth is how deeply values encoded by package codec may be nested.
 const maxMsgpackDepth = 1000
 
-// maxNestedMapKeyDepth is how deeply map keys may be nested inside map keys. Each level escapes the JSON of
-// the inner key again, which can double its length.
+// maxNestedMapKeyDepth is how deeply map keys may be nested inside other map keys. Each level escapes the inner
+// key's JSON again, which can double its length.
 const maxNestedMapKeyDepth = 3
 
 // msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so that
@@ -118,8 +118,8 @@ func (t *msgpackToJSON) writeObject() error {
 	})
 }
 
-// writeElements writes a JSON array or object with n elements. Before each element it calls name, which
-// returns the index or key of the element. For an object, name also writes the key.
+// writeElements writes a JSON array or object with n elements. Before each element, it calls name, which
+// returns the element's index or key. For an object, name also writes the key.
 func (t *msgpackToJSON) writeElements(brackets string, n int, name func(i int) (string, error)) error {
 	t.out.WriteByte(brackets[0])
 	for i := range n {
@@ -140,8 +140,7 @@ func (t *msgpackToJSON) writeElements(brackets string, n int, name func(i int) (
 	return nil
 }
 
-// readMapKey returns the key of a map's entry as text. A key that is not a string is written as
-// JSON.
+// readMapKey returns a map entry's key as text. A key that isn't a string is written as JSON.
 func (t *msgpackToJSON) readMapKey() (string, error) {
 	raw, err := t.dec.DecodeRaw()
 	if err != nil {

@@ -12,13 +12,12 @@ import (
 // Name identifies a key in readable form.
 type Name struct {
 	Operation string   // its key space
-	Scopes    []string // the scopes within the key space, the outermost first
+	Scopes    []string // the scopes within the key space, outermost first
 	Key       string
 }
 
-// KeyOf returns the key under which a driver keeps the record with the name n. Long
-// operations, scopes and keys are stored shortened. KeyOf also accepts the shortened form,
-// because that is what [Store.List] returns.
+// KeyOf returns the key under which a driver stores the record named n. Long operations, scopes, and keys are
+// shortened for storage. KeyOf also accepts the shortened form, because that's what [Store.List] returns.
 func KeyOf(n Name) driver.Key {
 	scope := n.Operation
 	if len(n.Scopes) > 0 || !isShortened(scope) {
@@ -49,11 +48,11 @@ func isShortened(s string) bool {
 	return len(s) == driver.MaxKeyPart && hashSuffixPattern.MatchString(s)
 }
 
-// stepGenerationPattern matches a generation between the key and the path in the ID of a step.
+// stepGenerationPattern matches the generation that sits between the key and the path in a step's ID.
 var stepGenerationPattern = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)
 
-// isStepKey reports whether the key is that of a step. Its scope consists of the scope of the call and an
-// empty part. Scopes of calls have no empty part.
+// isStepKey reports whether the key belongs to a step. A step's scope is its call's scope followed by an empty
+// part, and a call's own scope never has an empty part.
 func isStepKey(k driver.Key) bool {
 	if !isShortened(k.Scope) {
 		parts, ok := identity.SplitParts(k.Scope)
@@ -74,7 +73,7 @@ func belongsToOperation(scope, operation string) bool {
 		strings.HasPrefix(scope, identity.AppendPart("", operation))
 }
 
-// operationOf returns the operation of a key, even if its scope was shortened after the operation.
+// operationOf returns a key's operation, even if the rest of its scope was shortened.
 func operationOf(k driver.Key) string {
 	length, rest, _ := strings.Cut(k.Scope, ":")
 	if n, err := strconv.Atoi(length); err == nil && n > 0 && n < len(rest) && rest[n] == ',' {

@@ -6,11 +6,11 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Overview holds the records of a store that an operator looks at first.
+// Overview holds the records that an operator should look at first.
 type Overview struct {
-	Counts    map[string]map[Status]int // by operation, of the records that were read
-	Urgent    []Record                  // unknown ones, then stuck, unfinished and damaged ones; the oldest first
-	Running   []Record                  // the oldest first
+	Counts    map[string]map[Status]int // the records that were read, by operation
+	Urgent    []Record                  // unknown first, then stuck, unfinished, and damaged; oldest first within each group
+	Running   []Record                  // oldest first
 	Backlog   Backlog
 	Functions []*Function // the job handlers with waiting jobs or dead letters, sorted by name
 	Scanned   int         // how many records were read
@@ -19,8 +19,8 @@ type Overview struct {
 	jobs jobsByOperationAndName
 }
 
-// Overview counts the records, and returns those that are unknown, stuck, unfinished, damaged or running.
-// The parameter size is roughly how many records it reads; [ScanAll] reads them all.
+// Overview counts the records and returns the ones that are unknown, stuck, unfinished, damaged, or running. It
+// reads roughly size records, or all of them if size is [ScanAll].
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	l, err := driverAs[driver.Lister](s, "list")
 	if err != nil {
@@ -57,7 +57,7 @@ func (o *Overview) add(records []driver.Record) {
 			o.Urgent = append(o.Urgent, found)
 		case Running:
 			o.Running = append(o.Running, found)
-		default: // the other statuses need no action by an operator
+		default: // the other statuses need no operator action
 		}
 	}
 }

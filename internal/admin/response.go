@@ -16,14 +16,14 @@ import (
 	"github.com/idem-go/idem/internal/syntax"
 )
 
-// The ranges of HTTP statuses.
+// These are the bounds of the HTTP status ranges.
 const (
 	minStatus        = 200
 	minFailureStatus = 400
 	maxStatus        = 599
 )
 
-// ErrWrongKind is returned if the callers of a key could not use what an operator has entered.
+// ErrWrongKind is returned if a key's callers couldn't use the outcome that an operator entered.
 var ErrWrongKind = errors.New("callers would be unable to read this outcome")
 
 // response has the fields of idemhttp.Response.
@@ -36,8 +36,8 @@ type response struct {
 	Omitted bool                 `json:"Omitted"`
 }
 
-// FoundResponse says that an HTTP request was answered with this response. Each header is a line such as "Location:
-// /payments/7". If there is no Content-Type, a body that begins like JSON gets that type.
+// FoundResponse declares that an HTTP request ended with this response. Each header is a line such as
+// "Location: /payments/7". If there's no Content-Type, a body that starts like JSON is given that type.
 func FoundResponse(status int, headers []string, body []byte) (Finding, error) {
 	if text := syntax.Text(body); jsonStartPattern.Match(text) { // JSON has no byte-order mark; other bodies stay as they are
 		body = text
@@ -101,9 +101,10 @@ func (r *response) check() error {
 	return nil
 }
 
-// Check returns an error that wraps [ErrWrongKind] if the key is that of an HTTP request and the result is no
-// response, or the other way round. A record without an outcome does not say what its callers expect. So Check
-// goes by the results in the same scope, or else by the name of the scope.
+// Check keeps an operator from entering an outcome that callers can't read. It returns an error that wraps
+// [ErrWrongKind] if the key belongs to an HTTP request and the result isn't a response, or vice versa. A record
+// without an outcome doesn't show what its callers expect, so Check judges by other results in the same scope,
+// or else by the scope's name.
 func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 	if f.result == nil || f.skipResultKindCheck {
 		return nil
@@ -121,7 +122,7 @@ func (s *Store) Check(ctx context.Context, key driver.Key, f Finding) error {
 
 	var res response
 	const advice = "enter the response's status, headers, and body"
-	if outcome.DecodeFromOperator(f.result, &res) != nil { // the error would name types of this package
+	if outcome.DecodeFromOperator(f.result, &res) != nil { // omit the error, which would name this package's types
 		return fmt.Errorf("%w because the key belongs to an HTTP request; %s", ErrWrongKind, advice)
 	}
 	if err := res.check(); err != nil {
@@ -141,8 +142,9 @@ func isRequestScope(scope string, resultTypes []string) bool {
 
 func hasScopes(key driver.Key) bool { return len(NameOf(key).Scopes) > 0 || isShortened(key.Scope) }
 
-// resultTypesInScope returns the types of some results that programs have stored in the scope of the key, as far as the store tells.
-// It returns none for a key without scopes.
+// resultTypesInScope samples the records in key's scope and returns their result types, which callers use to
+// guess whether the key belongs to an HTTP route. It returns none if the key has no scopes or the store can't
+// list them.
 func (s *Store) resultTypesInScope(ctx context.Context, key driver.Key) (types []string) {
 	l, ok := driver.As[driver.Lister](s.driver)
 	if !ok || !hasScopes(key) {

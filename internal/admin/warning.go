@@ -1,11 +1,11 @@
 package admin
 
-// isPartlyDone reports whether the function of the record has begun, and still has to be finished.
+// isPartlyDone reports whether the record's function started and still has to be finished.
 func (r Record) isPartlyDone() bool {
 	return !r.OnlyCopy() && (r.Status == Unfinished || r.Status.Open() && len(r.Steps) > 0)
 }
 
-// EndWarning says what is lost if an operator gives the record an outcome. It returns "" if nothing is.
+// EndWarning describes what's lost if an operator gives the record an outcome. It returns "" if nothing is.
 func (r Record) EndWarning() string {
 	switch {
 	case r.Unsent():
@@ -20,8 +20,9 @@ func (r Record) EndWarning() string {
 	return ""
 }
 
-// ForgetWarning says what is left behind if an operator deletes the record of a function that has not finished,
-// or that committed an enlisted transaction. For other records, including those that are an [Record.OnlyCopy], it returns "".
+// ForgetWarning describes what's left behind if an operator deletes the record while its function is
+// unfinished, or after it committed an enlisted transaction. For other records, including a [Record.OnlyCopy],
+// it returns "".
 func (r Record) ForgetWarning() string {
 	if r.Committed() {
 		return "This key's transaction committed. Deleting the record doesn't undo its writes, and the next call repeats them."

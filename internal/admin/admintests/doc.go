@@ -1,3 +1,3 @@
-// Package admintests contains the tests of package admin. They have their own package because go mod tidy downloads
-// whatever the tests of an imported package need, and these import SQLite.
+// Package admintests tests package admin. These tests have their own package because go mod tidy downloads
+// whatever an imported package's tests need, and they import SQLite.
 package admintests
