@@ -33,7 +33,7 @@ func TestAdapterInGinsMiddlewaresOptionIsReportedOnce(t *testing.T) {
 		t.Helper()
 		logIn, protect := forGin(t, b)
 		app := gin.New()
-		api.RegisterHandlersWithOptions(app, b.pay, api.RegisterHandlersOptions{GinMiddlewares: []gin.HandlerFunc{logIn, idemgin.Middleware(protect)}})
+		api.RegisterHandlersWithOptions(app, b.payInGin, api.RegisterHandlersOptions{GinMiddlewares: []gin.HandlerFunc{logIn, idemgin.Middleware(protect)}})
 
 		if b.mode == enlisted {
 			wantDeclineReplayedAsEmptySuccess(t, app)

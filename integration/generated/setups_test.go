@@ -64,7 +64,7 @@ var setups = map[string]setup{
 	"gin": {build: func(t *testing.T, b *bank) http.Handler {
 		t.Helper()
 		logIn, protect := forGin(t, b)
-		service := b.pay
+		service := b.payInGin
 		app := gin.New()
 		app.ContextWithFallback = true // strict handlers receive the *gin.Context as their context
 		app.Use(gin.Recovery(), logIn, idemgin.Middleware(protect))
@@ -74,7 +74,7 @@ var setups = map[string]setup{
 	"gin, some operations": {some: true, build: func(t *testing.T, b *bank) http.Handler {
 		t.Helper()
 		logIn, protect := forGin(t, b)
-		service := b.pay
+		service := b.payInGin
 		app := gin.New()
 		app.ContextWithFallback = true
 		once := idemgin.Middleware(protect)
@@ -266,4 +266,10 @@ func (b *bank) payInHuma(ctx context.Context, in *paymentInput) (*paymentOutput,
 func (b *bank) registerInHuma(service huma.API) {
 	huma.Post(service, "/accounts/{id}/payments", b.payInHuma)
 	huma.Post(service, "/quotes", func(context.Context, *struct{}) (*paymentOutput, error) { return &paymentOutput{}, nil })
+}
+
+// payInGin starts as the guide asks a strict gin handler to.
+func (b *bank) payInGin(ctx context.Context, p api.Payment) (status int, err error) {
+	ctx = ctx.(*gin.Context).Request.Context()
+	return b.pay(ctx, p)
 }
