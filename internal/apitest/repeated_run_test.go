@@ -205,7 +205,7 @@ func TestRetryContinuesACallThatResumeLeavesAlone(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it simulates days")
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtLeastOnce)
+		op := lenientOperation(t, idem.AtLeastOnce)
 		pay, _ := failInDoubt(t, op)
 		resumeFor(t, op, 25*time.Hour)
 		cartRecord(t, op, driver.StateReleased)
