@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229163041-55799e5873fc
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261229163041-55799e5873fc
+	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261229225250-ef22e188024c
 	go.etcd.io/bbolt v1.5.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229163041-55799e5873fc
+	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
 	github.com/redis/rueidis v1.0.59
 )
 

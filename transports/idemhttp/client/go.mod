@@ -5,7 +5,7 @@ go 1.25.0
 require github.com/cenkalti/backoff/v5 v5.0.2
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229163041-55799e5873fc
+	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
 	github.com/jmoiron/sqlx v1.3.5
 	modernc.org/sqlite v1.50.1
 )
