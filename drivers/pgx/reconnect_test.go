@@ -22,7 +22,6 @@ func TestCallReplacesAPooledConnectionThatWasClosed(t *testing.T) {
 					t.Cleanup(func() { exec(t, admin, "DROP TABLE IF EXISTS "+table+", "+table+"_version") })
 					proxied, proxy := throughProxy(t, direct+"&default_query_exec_mode="+mode)
 					store := open(t, proxied, table)
-					testenv.Must(t, store.(interface{ Migrate(ctx context.Context) error }).Migrate(t.Context()))
 					op, err := idem.New("payments", store, guarantee)
 					testenv.Must(t, err)
 

@@ -60,12 +60,13 @@ var kindByErrorText = map[string]Kind{
 	"connection is shut down":              Lost,
 
 	// pgx and lib/pq
-	"closed pool":                              Lost,
-	"conn closed":                              Lost,
-	"tx is closed":                             Wrong,
-	"read only connection":                     Unavailable,
-	"server is in standby mode":                Unavailable,
-	"commit unexpectedly resulted in rollback": Aborted,
+	"closed pool":               Lost,
+	"conn closed":               Lost,
+	"tx is closed":              Wrong,
+	"read only connection":      Unavailable,
+	"server is in standby mode": Unavailable,
+
+	"commit unexpectedly resulted in rollback":                 Aborted,
 	"pq: could not complete operation in a failed transaction": Aborted,
 	"pq: Could not complete operation in a failed transaction": Aborted,
 

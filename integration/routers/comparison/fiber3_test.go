@@ -56,9 +56,9 @@ var fiber3Kit = kit[fiber.Handler, fiber.Handler]{
 		"limiter":       always(limiter.New(limiter.Config{Max: 1e6, SkipFailedRequests: true})),
 		"logger":        always(logger.New(logger.Config{Stream: io.Discard})),
 		"recover":       always(recovery.New()),
-		"redirect":      always(redirect.New(redirect.Config{Rules: map[string]string{"/old": "/new"}})),
+		"redirect":      always(redirect.New(redirect.Config{RuleList: []redirect.Rule{{From: "/old", To: "/new"}}})),
 		"requestid":     always(requestid.New()),
-		"rewrite":       always(rewrite.New(rewrite.Config{Rules: map[string]string{"/old": "/new"}})),
+		"rewrite":       always(rewrite.New(rewrite.Config{RuleList: []rewrite.Rule{{From: "/old", To: "/new"}}})),
 		"skip":          always(skip.New(etag.New(), func(fiber.Ctx) bool { return true })),
 		"timeout":       always(timeout.New(func(c fiber.Ctx) error { return c.Next() }, timeout.Config{Timeout: time.Hour})),
 		"errors": always(func(c fiber.Ctx) error {
