@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho4
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+	github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
 	github.com/labstack/echo/v4 v4.12.0
 )
 

@@ -2,7 +2,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+require github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
 
 require github.com/rabbitmq/amqp091-go v1.10.0
 

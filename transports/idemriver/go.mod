@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemriver
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+	github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
 	github.com/riverqueue/river v0.25.0
 	github.com/riverqueue/river/rivertype v0.25.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+	github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
 	go.uber.org/goleak v1.3.0
 )
 

@@ -5,7 +5,7 @@ go 1.25.0
 require github.com/cenkalti/backoff/v5 v5.0.2
 
 require (
-	github.com/idem-go/idem v0.0.0-20261229225250-ef22e188024c
+	github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
 	github.com/jmoiron/sqlx v1.3.5
 	modernc.org/sqlite v1.50.1
 )
