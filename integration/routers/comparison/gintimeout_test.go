@@ -2,6 +2,7 @@ package comparison_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"maps"
 	"net/http"
@@ -15,7 +16,14 @@ import (
 // another goroutine, and holds the response back. If the time runs out first, respond answers instead, and the chain goes
 // on without a client.
 func ginTimeout(limit time.Duration, respond gin.HandlerFunc) gin.HandlerFunc {
+	return ginTimeoutWithContext(func() (context.Context, context.CancelFunc) { return context.WithTimeout(context.Background(), limit) }, respond)
+}
+
+// ginTimeoutWithContext is like [ginTimeout], but a request's time runs out when the context from limit is done.
+func ginTimeoutWithContext(limit func() (context.Context, context.CancelFunc), respond gin.HandlerFunc) gin.HandlerFunc {
 	return func(c *gin.Context) {
+		limited, cancel := limit()
+		defer cancel()
 		client := c.Writer
 		late := c.Copy()
 		late.Writer = client
@@ -35,7 +43,7 @@ func ginTimeout(limit time.Duration, respond gin.HandlerFunc) gin.HandlerFunc {
 				panic(cause)
 			}
 			held.send()
-		case <-time.After(limit):
+		case <-limited.Done():
 			held.drop()
 			respond(late)
 			c.AbortWithStatus(http.StatusRequestTimeout)

@@ -27,12 +27,19 @@ type Ending struct {
 	Panics      bool
 }
 
+var (
+	endsWith201     = Ending{Name: "201", Status: http.StatusCreated, Body: "paid"}
+	endsWithNothing = Ending{Name: "nothing"}
+	endsWith503     = Ending{Name: "503", Status: http.StatusServiceUnavailable, Body: "the provider is down"}
+	endsWithDecline = Ending{Name: "permanent error", Err: idem.Permanent(ErrDeclined)}
+)
+
 var endings = []Ending{
-	{Name: "201", Status: http.StatusCreated, Body: "paid"},
+	endsWith201,
 	{Name: "200", Status: http.StatusOK, Body: "paid"},
 	{Name: "204", Status: http.StatusNoContent},
 	{Name: "no status", Body: "paid"},
-	{Name: "nothing"},
+	endsWithNothing,
 	{Name: "early 201", Status: http.StatusCreated, Body: "paid", WritesEarly: true},
 
 	{Name: "402", Status: http.StatusPaymentRequired, Body: "declined"},
@@ -40,11 +47,11 @@ var endings = []Ending{
 	{Name: "early 402", Status: http.StatusPaymentRequired, Body: "declined", WritesEarly: true},
 	{Name: "408", Status: http.StatusRequestTimeout, Body: "the provider is slow"},
 	{Name: "500", Status: http.StatusInternalServerError, Body: "bug"},
-	{Name: "503", Status: http.StatusServiceUnavailable, Body: "the provider is down"},
+	endsWith503,
 	{Name: "503 without a body", Status: http.StatusServiceUnavailable},
 	{Name: "504", Status: http.StatusGatewayTimeout, Body: "the provider is slow"},
 
-	{Name: "permanent error", Err: idem.Permanent(ErrDeclined)},
+	endsWithDecline,
 	{Name: "unknown error", Err: errors.New("bug")},
 	{Name: "deadline error", Err: context.DeadlineExceeded},
 	{Name: "router's 402", ErrorStatus: http.StatusPaymentRequired},

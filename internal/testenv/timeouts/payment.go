@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -22,6 +23,8 @@ const Path = "/shop/pay"
 type scenario struct {
 	guarantee        idem.Guarantee
 	ending           Ending
+	transaction      transactionEnding
+	isWebhook        bool
 	timeoutIsOutside bool
 	isLate           bool // the first run ends after the timeout
 	outlastsRetry    bool // it's still going when the retry arrives
@@ -39,6 +42,8 @@ type Payment struct {
 	TimeoutIsOutside bool
 
 	scenario scenario
+	ledger   ledger
+	request  atomic.Pointer[http.Request] // the latest one that Protect passed on
 	runs     atomic.Int32
 	limits   deadlines
 	mayEnd   chan struct{} // closed when a late first run may continue
@@ -50,13 +55,28 @@ func (p *Payment) Limit(ctx context.Context) context.Context { return p.limits.a
 // Handle does the handler's work, and returns the error for it to return. write receives status 0 if the
 // handler sets none. newError creates the router's own error.
 func (p *Payment) Handle(write func(status int, body string), newError func(status int) error) error {
-	ending := p.scenario.ending
+	s := p.scenario
+	isFirst := p.runs.Add(1) == 1
+	if !isFirst {
+		s = s.afterOutage()
+	}
+
+	ending := s.ending
 	if ending.WritesEarly {
 		write(ending.Status, ending.Body)
 	}
-	if p.runs.Add(1) == 1 && p.scenario.isLate {
+	if s.transaction.enlists() {
+		const transactionID = 1 // each run has only one
+		if _, err := enlist.Transaction(p.request.Load().Context(), transactionID); err != nil {
+			return err
+		}
+	}
+	if isFirst && s.isLate {
 		p.limits.expire()
 		<-p.mayEnd
+	}
+	if s.transaction.pays() {
+		p.ledger.pay(s.transaction.enlists())
 	}
 
 	switch {
@@ -83,26 +103,43 @@ type response struct {
 type result struct {
 	first, retry response
 	runs         int32
+	payments     int // only under idem.WithOwnTransaction
 }
 
-// pay sends a request and its retry.
-func (r Router) pay(t *testing.T, s scenario) result {
+func newMiddleware(t *testing.T, s scenario, marks *ledger) func(http.Handler) http.Handler {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	opts := []idem.OperationOption{idem.WithLogger(logger)}
 	if s.guarantee != idem.ExactlyOnce {
 		opts = append(opts, idem.WithLeaseTTL(time.Hour))
 	}
-	op, err := idem.New("payments", newStore(t), s.guarantee, opts...)
-	testenv.Must(t, err)
-	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(logger))
+	if s.transaction != "" {
+		opts = append(opts, idem.WithOwnTransaction())
+	}
+	op, err := idem.New("payments", newStore(t, marks), s.guarantee, opts...)
 	testenv.Must(t, err)
 
+	route := idemhttp.WithoutPrincipal()
+	if s.isWebhook {
+		route = idemhttp.WithWebhook(idemhttp.KeyFromHeader("Idempotency-Key"))
+	}
+	protect, err := idemhttp.New(op, route, idemhttp.WithLogger(logger))
+	testenv.Must(t, err)
+	return protect
+}
+
+// pay sends a request and its retry.
+func (r Router) pay(t *testing.T, s scenario) result {
+	t.Helper()
 	firstEnded := make(chan struct{})
 	endFirst := sync.OnceFunc(func() { close(firstEnded) })
 	p := &Payment{TimeoutIsOutside: s.timeoutIsOutside, scenario: s, mayEnd: make(chan struct{})}
+	protect := newMiddleware(t, s, &p.ledger)
 	p.Protect = func(next http.Handler) http.Handler {
-		protected := protect(next)
+		protected := protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			p.request.Store(r)
+			next.ServeHTTP(w, r)
+		}))
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			defer endFirst()
 			protected.ServeHTTP(w, r)
@@ -121,7 +158,7 @@ func (r Router) pay(t *testing.T, s scenario) result {
 	}
 	<-firstEnded
 	retry := post(t, url)
-	return result{first: first, retry: retry, runs: p.runs.Load()}
+	return result{first: first, retry: retry, runs: p.runs.Load(), payments: p.ledger.countPayments()}
 }
 
 func post(t *testing.T, url string) response {

@@ -8,17 +8,21 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // store is the memory store with transactions that hold only the record. That's enough to see whether a
 // transport commits or rolls back.
-type store struct{ *idemmemory.Store }
+type store struct {
+	*idemmemory.Store
+	traits.Holder
+}
 
-func newStore(t *testing.T) store {
+func newStore(t *testing.T, marks *ledger) store {
 	t.Helper()
 	memory, err := idemmemory.New()
 	testenv.Must(t, err)
-	return store{memory}
+	return store{Store: memory, Holder: traits.Hold(traits.Traits{CommitMarks: marks})}
 }
 
 func (s store) Capabilities() driver.Capabilities {

@@ -47,6 +47,7 @@ func (r Router) Run(t *testing.T) {
 			})
 		}
 	}
+	r.RunWithOwnTransaction(t)
 }
 
 // RunWithTwoTimeouts checks that the handler doesn't run twice at once if Serve adds another timeout inside
