@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"encoding/json"
 	"html/template"
@@ -42,8 +43,8 @@ func printableName(name string) string { return admin.Printable(identity.EncodeH
 
 // explainStatus says what the status of a record means.
 func explainStatus(r admin.Record) string {
-	if commit := r.ExplainCommit(); commit != "" {
-		return strings.ToUpper(commit[:1]) + commit[1:] + "."
+	if clause := cmp.Or(r.ExplainLostResponse(), r.ExplainCommit()); clause != "" {
+		return strings.ToUpper(clause[:1]) + clause[1:] + "."
 	}
 	if r.Status != admin.Released || r.Guarantee != driver.AtMostOnce {
 		return statusExplanations[r.Status]

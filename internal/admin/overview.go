@@ -14,7 +14,7 @@ type Overview struct {
 	Backlog   Backlog
 	Functions []*Function // the job handlers with waiting jobs or dead letters, sorted by name
 	Scanned   int         // how many records were read
-	Partial   bool        // the store has more records than were read, and they may be older
+	Partial   bool        // the store has more records than were read
 
 	jobs jobsByOperationAndName
 }

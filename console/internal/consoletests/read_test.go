@@ -174,10 +174,10 @@ func TestPageSaysThatThereMayBeOlderRecordsAndCanReadAllOfThem(t *testing.T) {
 	s := open(t, large{d})
 	for _, link := range []string{"", "records?status=unknown"} {
 		part := s.get(link)
-		if !part.says("there may be older ones") || part.says("pay-lost") {
+		if !part.says("there may be more") || part.says("pay-lost") {
 			t.Errorf("want a part of the records with a hint, but got %s", part.body)
 		}
-		if all := s.get(part.linkTo(t, "all=yes")); all.says("there may be older ones") || !all.says("pay-lost") {
+		if all := s.get(part.linkTo(t, "all=yes")); all.says("there may be more") || !all.says("pay-lost") {
 			t.Errorf("want all records without a hint, but got %s", all.body)
 		}
 	}
