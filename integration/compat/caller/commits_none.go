@@ -2,4 +2,4 @@
 
 package main
 
-var ofCommitMarks, ofStoredValues map[string]scenario
+var ofCommitMarks, ofStoredValues, ofLostResponses map[string]scenario

@@ -54,6 +54,7 @@ func playAll(ctx context.Context, at place, first bool, names []string) map[stri
 	maps.Copy(all, ofScopes)
 	maps.Copy(all, ofCommitMarks)
 	maps.Copy(all, ofStoredValues)
+	maps.Copy(all, ofLostResponses)
 
 	for _, name := range names {
 		p := &play{name: name, key: "order-7", place: at, store: store, first: first, ended: make(chan string)}
