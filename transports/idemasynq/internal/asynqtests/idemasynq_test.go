@@ -160,3 +160,41 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 		t.Errorf("a task that comes from no queue has the key %q, %v, want an error", key, err)
 	}
 }
+
+func TestTaskOfAnUnknownTypeIsLeftForANewerWorker(t *testing.T) {
+	t.Parallel()
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+		once, err := idemasynq.Middleware(operation(t, g), idemasynq.Header("key"))
+		testenv.Must(t, err)
+		older, newer := asynq.NewServeMux(), asynq.NewServeMux()
+		older.Use(once)
+		newer.Use(once)
+		runs := 0
+		newer.HandleFunc("refund", func(context.Context, *asynq.Task) error { runs++; return nil })
+
+		if err := older.ProcessTask(t.Context(), task("refund", "k")); !errors.Is(err, asynq.ErrHandlerNotFound) || errors.Is(err, asynq.SkipRetry) {
+			t.Errorf("%v: got %v, want ErrHandlerNotFound with a retry", g, err)
+		}
+		if err := newer.ProcessTask(t.Context(), task("refund", "k")); err != nil || runs != 1 {
+			t.Errorf("%v: got %v after %d runs, want a success after 1", g, err, runs)
+		}
+	}
+}
+
+// A handler can pay, and then pass the task to another mux that doesn't know it.
+func TestHandlerThatReturnsErrHandlerNotFoundKeepsItsKey(t *testing.T) {
+	t.Parallel()
+	once, err := idemasynq.Middleware(operation(t, idem.AtMostOnce), idemasynq.Header("key"))
+	testenv.Must(t, err)
+	runs := 0
+	handler := once(asynq.HandlerFunc(func(ctx context.Context, task *asynq.Task) error {
+		runs++
+		return asynq.NotFound(ctx, task)
+	}))
+	if err := handler.ProcessTask(t.Context(), task("refund", "k")); !errors.Is(err, asynq.SkipRetry) {
+		t.Errorf("got %v, want an archived task", err)
+	}
+	if err := handler.ProcessTask(t.Context(), task("refund", "k")); err != nil || runs != 1 {
+		t.Errorf("got %v after %d runs, want the duplicate to be dropped after 1", err, runs)
+	}
+}
