@@ -34,9 +34,10 @@ func TestReplayHookChangesOnlyWhatItEdits(t *testing.T) {
 	hooks := map[string]struct {
 		edit       func(*idemhttp.Response)
 		wantStatus int
-		wantBody   string
+		wantBody   string // "*" stands for the stored body, which some routers leave empty
 	}{
 		"nothing": {func(*idemhttp.Response) {}, http.StatusPaymentRequired, "central"},
+		"status":  {func(res *idemhttp.Response) { res.Status = http.StatusGone }, http.StatusGone, "*"},
 		"status and body": {
 			func(res *idemhttp.Response) { res.Status, res.Body = http.StatusGone, []byte("edited") }, http.StatusGone, "edited",
 		},
@@ -49,9 +50,13 @@ func TestReplayHookChangesOnlyWhatItEdits(t *testing.T) {
 				declined := errors.Join(statusError(http.StatusPaymentRequired))
 				payments, err := idem.New("payments", memory(t), idem.AtLeastOnce, idem.ReplayableSentinel("declined", declined))
 				testenv.Must(t, err)
+				wantBody := hook.wantBody
 				protect, err := idemhttp.New(payments, idemhttp.WithoutPrincipal(),
 					idemhttp.WithBeforeReplay(func(res *idemhttp.Response, _ *http.Request) {
 						res.Header.Set("Vary", "Origin")
+						if wantBody == "*" {
+							wantBody = string(res.Body)
+						}
 						hook.edit(res)
 					}))
 				testenv.Must(t, err)
@@ -61,8 +66,8 @@ func TestReplayHookChangesOnlyWhatItEdits(t *testing.T) {
 					t.Fatalf("the first request received %d %s, want a decline", first.Code, first.Body)
 				}
 				replay := post(app)
-				if replay.Code != hook.wantStatus || replay.Body.String() != hook.wantBody || replay.Header().Get("Vary") != "Origin" {
-					t.Errorf("got %d %q with %v, want %d %q with the hook's header", replay.Code, replay.Body, replay.Header(), hook.wantStatus, hook.wantBody)
+				if replay.Code != hook.wantStatus || replay.Body.String() != wantBody || replay.Header().Get("Vary") != "Origin" {
+					t.Errorf("got %d %q with %v, want %d %q with the hook's header", replay.Code, replay.Body, replay.Header(), hook.wantStatus, wantBody)
 				}
 			})
 		}

@@ -28,23 +28,30 @@ var onNetHTTP = map[string]builder{
 func TestTemporaryFilesOfAnUploadLastExactlyAsLongAsItsRequest(t *testing.T) {
 	for router, build := range onNetHTTP {
 		for name, c := range map[string]struct {
-			guarantee     idem.Guarantee
-			key           string
-			conflicts     int
-			parsedEarlier bool
+			guarantee      idem.Guarantee
+			key            string
+			conflicts      int
+			parsedEarlier  bool
+			parsedByOption bool
 		}{
-			"with a key":                      {guarantee: idem.AtLeastOnce, key: "k"},
-			"without a key":                   {guarantee: idem.AtLeastOnce},
-			"without a key, in a transaction": {guarantee: idem.ExactlyOnce},
-			"after reruns":                    {guarantee: idem.ExactlyOnce, key: "k", conflicts: 2},
-			"after reruns, parsed earlier":    {guarantee: idem.ExactlyOnce, conflicts: 2, parsedEarlier: true},
+			"with a key":                        {guarantee: idem.AtLeastOnce, key: "k"},
+			"without a key":                     {guarantee: idem.AtLeastOnce},
+			"without a key, in a transaction":   {guarantee: idem.ExactlyOnce},
+			"after reruns":                      {guarantee: idem.ExactlyOnce, key: "k", conflicts: 2},
+			"after reruns, parsed earlier":      {guarantee: idem.ExactlyOnce, conflicts: 2, parsedEarlier: true},
+			"after reruns, parsed by an option": {guarantee: idem.ExactlyOnce, key: "k", conflicts: 2, parsedByOption: true},
 		} {
 			t.Run(router+"/"+name, func(t *testing.T) {
 				store := &ledger{conflicts: c.conflicts}
 				store.Driver, store.db = stores.SQL(t, testenv.SQLite)
 				uploads, err := idem.New("uploads", store, c.guarantee, idem.WithLogger(new(testenv.Log).Logger()))
 				testenv.Must(t, err)
-				protect, err := idemhttp.New(uploads, idemhttp.WithoutPrincipal(), idemhttp.WithOptionalKey())
+				protect, err := idemhttp.New(uploads, idemhttp.WithOptionalKey(), idemhttp.WithPrincipal(func(r *http.Request) (string, error) {
+					if c.parsedByOption {
+						wantUploadOnDisk(t, r)
+					}
+					return "ann", nil
+				}))
 				testenv.Must(t, err)
 				temporary := t.TempDir()
 				t.Setenv("TMPDIR", temporary)
