@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -120,4 +121,60 @@ func TestExportIsRefusedIfItsLastCellMayBeCutOff(t *testing.T) {
 		}
 		testenv.Must(t, testenv.ErrorOf(ReadExport(strings.NewReader(file+"\n"))))
 	}
+}
+
+func TestExportIsReadWithAnyLineEnding(t *testing.T) {
+	t.Parallel()
+	file := "received_at,reference,id,status\n2026-12-17T01:00:00Z,ref-1,py_1,paid\n2026-12-17T02:00:00Z,ref-2,,declined\n"
+	want := []Payment{{"ref-1", "py_1", statusPaid}, {"ref-2", "", statusDeclined}}
+	for _, ending := range []string{"\n", "\r\n", "\r"} {
+		export, err := ReadExport(strings.NewReader(strings.ReplaceAll(file, "\n", ending)))
+		if err != nil || !slices.Equal(export.Payments, want) {
+			t.Errorf("%q: got %+v, %v, want %+v", ending, export.Payments, err, want)
+		}
+	}
+}
+
+// zeros is a file of the given size that takes no memory.
+type zeros struct{ left int }
+
+func (z *zeros) Read(p []byte) (int, error) {
+	if z.left == 0 {
+		return 0, io.EOF
+	}
+	n := min(len(p), z.left)
+	clear(p[:n])
+	z.left -= n
+	return n, nil
+}
+
+func TestHugeExportIsRefusedWithoutReadingAllOfIt(t *testing.T) {
+	t.Parallel()
+	file := &zeros{left: 129 << 20}
+	if _, err := ReadExport(file); err == nil || !strings.Contains(err.Error(), "larger than 128 MiB") || file.left == 0 {
+		t.Errorf("got %.200v with %d bytes left, want an error that names the limit before the file ends", err, file.left)
+	}
+}
+
+func TestErrorQuotesOnlyTheStartOfWhatIsWrong(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", 10_000)
+	longIncident(t, func(t *testing.T, in *incident) {
+		t.Helper()
+		for name, file := range map[string]string{
+			"title":     long + "\n",
+			"columns":   strings.Repeat("x,", 10_000) + "\n",
+			"time":      exportHeader + "ref-1,py_1,paid," + long + "\n",
+			"ID":        exportHeader + "ref-1,py\x00" + long + ",paid,1999-12-17T01:00:00Z\n",
+			"reference": exportHeader + long + ",py_1,paid,1999-12-17T01:00:00Z\n",
+		} {
+			export, err := ReadExport(strings.NewReader(file))
+			if err == nil {
+				_, err = in.settler(t).Settle(t.Context(), export)
+			}
+			if err == nil || !strings.Contains(err.Error(), "x") || len(err.Error()) > 500 {
+				t.Errorf("%s: got %.600v, want a short error", name, err)
+			}
+		}
+	})
 }
