@@ -40,8 +40,12 @@ type Config struct {
 // what to fix if it fails. If they all pass, the "driver" subtest runs the full conformance suite
 // on top of the backend.
 //
-// Slow backends are fine, because each request is allowed five minutes and a race stops repeating
-// after a minute. If a request times out, the failure reports that its rule couldn't be checked.
+// In "methods", each request is allowed five minutes, and a race stops repeating after a minute. If
+// a request times out, the failure reports that its rule couldn't be checked.
+//
+// The "driver" cases allow a request only one minute, so "deadline exceeded" there means that the
+// store is slow. For a slow store, raise go test's -timeout, and lower its -parallel so that fewer
+// cases compete for the store.
 func Run(t *testing.T, c Config) {
 	t.Helper()
 	if c.Open == nil {

@@ -153,6 +153,23 @@ var mutants = map[string]map[string]mutant{
 			return m.data.Delete(background, key, m.revision(key))
 		}},
 	},
+	"delete-spares-the-next-value": {
+		"delete compares the revision, and then cleans up without one": {
+			put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+				time.Sleep(2 * time.Millisecond) // so that the second attempt arrives between the two halves of Delete
+				return m.data.Put(background, key, value, revision)
+			},
+			delete: func(m *mutated, key, revision string) (bool, error) {
+				time.Sleep(3 * time.Millisecond)
+				deleted, err := m.data.Delete(background, key, revision)
+				if deleted {
+					time.Sleep(2 * time.Millisecond)
+					_, err = m.data.Delete(background, key, m.revision(key))
+				}
+				return deleted, err
+			},
+		},
+	},
 	"revisions-are-unique-or-count": {
 		"the revision is the time in seconds": {
 			get: func(m *mutated, key string) ([]byte, string, error) {
