@@ -1,0 +1,79 @@
+package idemtest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// pointNames returns the points of statements that a process sends outside a transaction, if the run without faults sent known.
+func pointNames(t *testing.T, known, statements []sqlsim.Statement) (names []string) {
+	t.Helper()
+	c := new(config)
+	send := func(statements []sqlsim.Statement) *Process {
+		p := c.newWorld(openMemory(t), faultSchedule{}).newProcess()
+		names = nil
+		for _, s := range statements {
+			names = append(names, p.nameStatementPoint(describeStatement(t.Context(), s), false))
+		}
+		return p
+	}
+	c.knownStatements = orderStatements(send(known).sql.sent)
+	send(statements)
+	return names
+}
+
+func TestStatementKeepsItsPointInAnyOrder(t *testing.T) {
+	t.Parallel()
+	const balanceOf = "SELECT balance FROM accounts WHERE id = $1"
+	ann := sqlsim.Statement{Text: balanceOf, Args: []any{"ann"}}
+	bob := sqlsim.Statement{Text: balanceOf, Args: []any{"bob"}}
+	frozen := sqlsim.Statement{Text: "SELECT frozen FROM accounts"}
+
+	for _, known := range [][]sqlsim.Statement{{ann, bob, frozen}, {frozen, bob, ann}, {bob, frozen, ann}} {
+		got := pointNames(t, known, []sqlsim.Statement{bob, frozen, ann})
+		if want := []string{"SELECT accounts 2", "SELECT accounts 3", "SELECT accounts"}; !slices.Equal(got, want) {
+			t.Errorf("after %v: got %q, want %q", known, got, want)
+		}
+	}
+}
+
+func TestEveryPointIsReachedWhenValuesDifferBetweenRuns(t *testing.T) {
+	t.Parallel()
+	run := func(id string) []sqlsim.Statement {
+		return []sqlsim.Statement{{Text: "SELECT b FROM accounts WHERE id = $1", Args: []any{id}}, {Text: "SELECT a FROM accounts WHERE id = " + id}}
+	}
+	got := pointNames(t, run("1"), slices.Concat(run("2"), run("3")))
+	if want := []string{"SELECT accounts 2", "SELECT accounts", "SELECT accounts 3", "SELECT accounts 4"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestIgnoreWritesMatchesWholeWordsInAnyCase(t *testing.T) {
+	t.Parallel()
+	c := new(config)
+	testenv.Must(t, IgnoreWrites("audit", "UPDATE users SET last_seen")(c))
+	for text, want := range map[string]bool{
+		"INSERT INTO AUDIT VALUES (1)":           true,
+		"INSERT INTO `shop`.`audit` VALUES (1)":  true,
+		"update \"users\"\n\tset last_seen=$1":   true,
+		"INSERT INTO audit_payments VALUES (1)":  false,
+		"UPDATE users SET last_seen_balance = 1": false,
+		"UPDATE users SET balance = 1":           false,
+	} {
+		if got := c.isIgnoredWrite(text); got != want {
+			t.Errorf("%s: got %v, want %v", text, got, want)
+		}
+	}
+}
+
+func TestIgnoreWritesRefusesAPhraseWithoutWords(t *testing.T) {
+	t.Parallel()
+	for _, phrase := range []string{"", " \n", `""`, "\xff"} {
+		if err := IgnoreWrites("audit", phrase)(new(config)); err == nil {
+			t.Errorf("%q: got no error, want one", phrase)
+		}
+	}
+}
