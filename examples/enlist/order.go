@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
@@ -24,8 +25,9 @@ type checkout struct {
 	orders *idem.Operation
 }
 
-func newCheckout(s service) (checkout, error) {
-	orders, err := idem.New("orders", s.store, idem.AtLeastOnce, idem.WithOwnTransaction(),
+// newCheckout keeps its records in store, which is s.store unless a test simulates it.
+func newCheckout(store driver.Driver, s service) (checkout, error) {
+	orders, err := idem.New("orders", store, idem.AtLeastOnce, idem.WithOwnTransaction(),
 		idem.WithRetention(idem.RetainForever),
 		idem.WithFailurePolicy(idem.PolicyRelease)) // a stored decline would make the order unpayable forever
 	return checkout{service: s, orders: orders}, err

@@ -3,9 +3,12 @@ package enlist
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/crowd"
 )
@@ -13,13 +16,54 @@ import (
 // newTestCheckout returns a checkout whose only customer, ann, has the given balance.
 func newTestCheckout(t *testing.T, balance int) checkout {
 	t.Helper()
-	c, err := newCheckout(newSQLiteService(t))
+	s := newShop(t, balance)
+	c, err := newCheckout(s.store, s)
 	testenv.Must(t, err)
-	db := c.store.DB()
+	return c
+}
+
+func newShop(tb testing.TB, balance int) service {
+	tb.Helper()
+	s := newSQLiteService(tb)
+	db := s.store.DB()
 	db.MustExec("CREATE TABLE accounts (customer TEXT, balance BIGINT)")
 	db.MustExec("CREATE TABLE order_payments (customer TEXT, order_id TEXT, amount BIGINT)")
 	db.MustExec("INSERT INTO accounts VALUES ('ann', $1)", balance)
-	return c
+	return s
+}
+
+func TestOrderFollowsTheRules(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		before, after int
+		opts          []idemtest.Option
+	}{
+		"paid":     {before: 2000, after: 1500},
+		"declined": {before: 100, after: 100, opts: []idemtest.Option{idemtest.WantFailure()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var s service
+			newStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
+				tb.Helper()
+				s = newShop(tb, c.before)
+				return s.store
+			})
+			checkBalance := idemtest.WithCheck(func(idemtest.End) error {
+				var balance int
+				if err := s.db.QueryRow("SELECT balance FROM accounts").Scan(&balance); err != nil || balance == c.after {
+					return err
+				}
+				return fmt.Errorf("the balance is %d, want %d", balance, c.after)
+			})
+
+			idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+				checkout, err := newCheckout(p.Store(), service{db: p.DB(s.db), store: s.store})
+				p.Must(err)
+				return idemtest.Do(func(ctx context.Context) error { return checkout.payOrder(ctx, "ann", "order-7", 500) })
+			}, append(c.opts, newStore, checkBalance)...)
+		})
+	}
 }
 
 func TestDeclinedOrderCanBePaidOnceAfterATopUp(t *testing.T) {

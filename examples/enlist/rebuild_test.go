@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/crowd"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -47,4 +48,24 @@ func TestLostResponseIsRebuiltOnlyIfThePaymentIsFound(t *testing.T) {
 
 	s.store.DB().MustExec("DELETE FROM payments")
 	wantResponse(http.StatusConflict, "response_omitted")
+}
+
+func TestRebuiltResponseFollowsTheRules(t *testing.T) { //nolint:tparallel // schedules run one after the other
+	t.Parallel()
+	exploreWantingOneRow(t, func(p *idemtest.Process, s service) idemtest.Call {
+		s.db = p.DB(s.db)
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, idem.WithOwnTransaction())
+		p.Must(err)
+		protect, err := idemhttp.New(payments, idemhttp.WithPrincipal(customerOf), rebuildLostResponse(func(w http.ResponseWriter, r *http.Request) bool {
+			var id, amount int64
+			if err := s.db.QueryRowContext(r.Context(), "SELECT id, amount FROM payments").Scan(&id, &amount); err != nil {
+				return false
+			}
+			w.WriteHeader(http.StatusCreated)
+			fmt.Fprintf(w, `{"id":%d,"amount":%d}`, id, amount)
+			return true
+		}))
+		p.Must(err)
+		return idemtest.HTTP(protect(http.HandlerFunc(s.pay)), newRequest(t.Context(), "ann", "k-1", 500))
+	})
 }
