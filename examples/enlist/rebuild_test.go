@@ -50,7 +50,7 @@ func TestLostResponseIsRebuiltOnlyIfThePaymentIsFound(t *testing.T) {
 	wantResponse(http.StatusConflict, "response_omitted")
 }
 
-func TestRebuiltResponseFollowsTheRules(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestRebuiltResponseFollowsTheRules(t *testing.T) {
 	t.Parallel()
 	exploreWantingOneRow(t, func(p *idemtest.Process, s service) idemtest.Call {
 		s.db = p.DB(s.db)

@@ -153,7 +153,7 @@ func TestWriteOnThePoolIsFound(t *testing.T) {
 }
 
 // An ignored error is harmless, because PostgreSQL refuses the commit.
-func TestFailedStatementAbortsItsTransaction(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestFailedStatementAbortsItsTransaction(t *testing.T) {
 	t.Parallel()
 	explore(t, func(ctx context.Context, s service) error {
 		return s.inEnlistedTx(ctx, func(tx pgx.Tx) error {
@@ -163,7 +163,7 @@ func TestFailedStatementAbortsItsTransaction(t *testing.T) { //nolint:tparallel 
 	})
 }
 
-func TestErrorsDescribeWhatHappened(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestErrorsDescribeWhatHappened(t *testing.T) {
 	t.Parallel()
 	var outages, lostReplies int
 	explore(t, func(ctx context.Context, s service) error {

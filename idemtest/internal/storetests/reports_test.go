@@ -166,6 +166,14 @@ func TestMistakeInTheSetupIsReportedBeforeAnyFault(t *testing.T) {
 				})
 			},
 		},
+		"table is missing in the test of a decline": {
+			want: []string{beforeAnyFault + "the call failed with 500 after DELETE carts failed", "Fix the statement's error"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error { return s.inTx(ctx, s.enlist, exec("DELETE FROM carts")) })
+				}, idemtest.WantFailure())
+			},
+		},
 	})
 }
 
@@ -183,6 +191,18 @@ func TestReportLeadsToTheCause(t *testing.T) {
 				b.explore(t, func(s service) idemtest.Call {
 					return s.authenticating(http.RedirectHandler("/login", http.StatusSeeOther))
 				}, idemtest.WithSecondFault(100))
+			},
+		},
+		"ignored error leads to a nil transaction": {
+			subtest: "outage_before_BEGIN",
+			want:    []string{"the call panicked", "BEGIN fails", "Check the error from BEGIN"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						tx, _ := s.db.BeginTx(ctx, nil)
+						return errors.Join(s.enlist(ctx, tx), tx.Commit())
+					})
+				})
 			},
 		},
 		"job repeats a write": {

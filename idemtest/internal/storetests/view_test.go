@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +31,8 @@ func subtestsOf(t *testing.T, poolOf func(*idemtest.Process, *sql.DB) *sql.DB) (
 	}, idemtest.WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
 		if tb != t {
-			names = append(names, path.Base(tb.Name()))
+			name, _, _ := strings.Cut(path.Base(tb.Name()), "#") // go test numbers a name that's used again
+			names = append(names, name)
 		}
 		testenv.Must(tb, testenv.ErrorOf(b.db.Exec("DELETE FROM idem_records")))
 		return b.store
@@ -40,11 +42,8 @@ func subtestsOf(t *testing.T, poolOf func(*idemtest.Process, *sql.DB) *sql.DB) (
 
 func TestViewAddsAPointForEachStatement(t *testing.T) {
 	t.Parallel()
-	var without, with []string
-	t.Run("original", func(t *testing.T) { //nolint:paralleltest // the parent needs its result
-		without = subtestsOf(t, func(_ *idemtest.Process, db *sql.DB) *sql.DB { return db })
-	})
-	with = subtestsOf(t, (*idemtest.Process).DB)
+	without := subtestsOf(t, func(_ *idemtest.Process, db *sql.DB) *sql.DB { return db })
+	with := subtestsOf(t, (*idemtest.Process).DB)
 
 	want := slices.Sorted(slices.Values(append([]string{
 		"crash_before_BEGIN", "crash_before_Enlist", "crash_before_INSERT_payments", "crash_before_COMMIT",
@@ -61,6 +60,14 @@ func TestCorrectHandlerRaisesNoAlarm(t *testing.T) {
 	for name, build := range map[string]func(service) idemtest.Call{
 		"authentication redirects": func(s service) idemtest.Call {
 			return s.authenticating(http.RedirectHandler("/login", http.StatusSeeOther))
+		},
+		"handler panics after an error": func(s service) idemtest.Call {
+			return s.serve(func(ctx context.Context) error {
+				if err := s.pay(ctx); err != nil {
+					panic(err)
+				}
+				return nil
+			})
 		},
 		"write changes no rows": func(s service) idemtest.Call {
 			return s.serve(func(ctx context.Context) error {
@@ -110,13 +117,13 @@ func TestCorrectHandlerRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-func TestDeclinePassesWithWantFailure(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestDeclinePassesWithWantFailure(t *testing.T) {
 	t.Parallel()
 	b := newBank(t)
 	b.explore(t, servePayment, b.startingWith(100), b.endingWith(100), idemtest.WantFailure())
 }
 
-func TestPoolWithOneConnectionNeverBlocks(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestPoolWithOneConnectionNeverBlocks(t *testing.T) {
 	t.Parallel()
 	b := newBank(t)
 	b.db.SetMaxOpenConns(1)
@@ -128,7 +135,7 @@ func TestPoolWithOneConnectionNeverBlocks(t *testing.T) { //nolint:tparallel // 
 	}, b.endingWith(1500))
 }
 
-func TestPoolInAPackageVariableWorks(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestPoolInAPackageVariableWorks(t *testing.T) {
 	t.Parallel()
 	b := newBank(t)
 	var global *sql.DB // a paused process finds the pool of the one that handled its duplicate
@@ -142,7 +149,7 @@ func TestPoolInAPackageVariableWorks(t *testing.T) { //nolint:tparallel // sched
 }
 
 // An ignored error is harmless on PostgreSQL, which refuses the commit.
-func TestFailedStatementAbortsAPostgresTransaction(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestFailedStatementAbortsAPostgresTransaction(t *testing.T) {
 	t.Parallel()
 	b := newPostgresBank(t)
 	b.explore(t, func(s service) idemtest.Call {
@@ -150,22 +157,41 @@ func TestFailedStatementAbortsAPostgresTransaction(t *testing.T) { //nolint:tpar
 	}, b.endingWith(1500))
 }
 
-func TestFaultFreesTheLocksOfASession(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func (s service) withAdvisoryLock(ctx context.Context, run func(context.Context) error) error {
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if _, err := conn.ExecContext(ctx, "SELECT pg_advisory_lock(hashtext(current_schema()))"); err != nil {
+		return err
+	}
+	return errors.Join(run(ctx), testenv.ErrorOf(conn.ExecContext(ctx, "SELECT pg_advisory_unlock_all()")))
+}
+
+func TestDuplicateMayWaitForTheLockOfAPausedProcess(t *testing.T) {
+	t.Parallel()
+	testenv.SkipUnlessMore(t, "it waits for real timeouts")
+	b := newPostgresBank(t)
+	b.explore(t, func(s service) idemtest.Call {
+		charge := s.process.Effect("charge", idemtest.Keyed())
+		return s.serve(func(ctx context.Context) error {
+			return s.withAdvisoryLock(ctx, func(ctx context.Context) error {
+				if _, err := charge.Do(ctx, "k-1"); err != nil {
+					return err
+				}
+				return s.pay(ctx)
+			})
+		})
+	}, b.endingWith(1500), idemtest.Without(idemtest.Crash, idemtest.Outage, idemtest.Cancel))
+}
+
+func TestFaultFreesTheLocksOfASession(t *testing.T) {
 	t.Parallel()
 	b := newPostgresBank(t)
 	b.db.SetMaxIdleConns(10) // a connection that kept its lock would stay open
 	b.explore(t, func(s service) idemtest.Call {
-		return s.serve(func(ctx context.Context) error {
-			conn, err := s.db.Conn(ctx)
-			if err != nil {
-				return err
-			}
-			defer conn.Close()
-			if _, err := conn.ExecContext(ctx, "SELECT pg_advisory_lock(hashtext(current_schema()))"); err != nil {
-				return err
-			}
-			return errors.Join(s.pay(ctx), testenv.ErrorOf(conn.ExecContext(ctx, "SELECT pg_advisory_unlock_all()")))
-		})
+		return s.serve(func(ctx context.Context) error { return s.withAdvisoryLock(ctx, s.pay) })
 	}, idemtest.WithCheck(func(idemtest.End) error {
 		// Two connections can't both be the one that kept the lock, so one of them would wait for it.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -184,26 +210,27 @@ func TestFaultFreesTheLocksOfASession(t *testing.T) { //nolint:tparallel // sche
 	}))
 }
 
-func TestViewReturnsWhatThePoolDoes(t *testing.T) { //nolint:tparallel // schedules run one after the other
+func TestViewReturnsWhatThePoolDoes(t *testing.T) {
 	t.Parallel()
 	b := newPostgresBank(t)
-	describe := func(db *sql.DB) (text string, err error) {
+	describe := func(db *sql.DB) (string, error) {
 		rows, err := db.Query("SELECT $1::timestamptz, $2::bytea, NULL::text, 1.50::numeric(5,2), 'x'::varchar(9) FROM generate_series(1, 2)",
 			time.Unix(1e9, 0), []byte{0, 1})
 		if err != nil {
 			return "", err
 		}
 		defer rows.Close()
+		var text strings.Builder
 		columns, err := rows.ColumnTypes()
 		for _, column := range columns {
-			text += fmt.Sprintf("%v\n", *column)
+			fmt.Fprintf(&text, "%v\n", *column)
 		}
 		for err == nil && rows.Next() {
 			var values []any
 			values, err = sqlx.SliceScan(rows)
-			text += fmt.Sprintf("%#v\n", values)
+			fmt.Fprintf(&text, "%#v\n", values)
 		}
-		return text, errors.Join(err, rows.Err())
+		return text.String(), errors.Join(err, rows.Err())
 	}
 
 	want, err := describe(b.db)
