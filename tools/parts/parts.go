@@ -42,7 +42,7 @@ var parts = []part{
 	{name: "transports", servers: with(usualServers, "rabbitmq", "dynamodb"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),
-		folders: []string{"integration/outages", "integration/processes", "integration/soak"},
+		folders: []string{"integration/outages", "integration/processes", "integration/soak", "integration/topologies"},
 	},
 	{
 		name: "programs", servers: with(usualServers, "pgbouncer", "mongo"),
