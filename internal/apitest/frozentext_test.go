@@ -113,9 +113,10 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 		{"matched in skip messages", "conformance", []string{"needs "}},
 		{"read by scripts", "internal/identity", []string{"hex:"}},
 		{"searched for in logs", ".", []string{
-			"empty transaction", "a job has failed, and will be tried again", "a resumed function has failed", "reconciler failed",
+			"a job has failed, and will be tried again", "a resumed function has failed", "reconciler failed",
 			"idem: looking for unfinished keys has failed", "idem: resumed calls hang",
 		}},
+		{"searched for in logs", "internal/engine", []string{"empty transaction", "separate transaction", "committed without a result"}},
 		{"searched for in logs", "drivers/sql", []string{"idemsql: deleting expired records has taken more than a second…"}},
 		{"read from the audit log", "internal/admin", []string{
 			"idem: an operator has changed a record", "idem: the change of an operator has failed",

@@ -19,8 +19,7 @@ const commitMarkTimeout = 10 * time.Second
 const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open because its process froze or lost its connection; " +
 	"have the server end idle transactions, and if this recurs, look for a slow store or a path that neither commits nor rolls back"
 
-// ErrCommittedWithoutResult is the error of a [NoticeTransaction] for a key that ends because of its mark. A crash after a correct
-// commit causes it too, so the task only logs it.
+// ErrCommittedWithoutResult explains the warning about a key that ends because of its mark.
 var ErrCommittedWithoutResult = errors.New("the function crashed or failed after its enlisted transaction committed, so retries " +
 	"receive ErrResultOmitted (response_omitted); check that the request took effect and that the code after the commit ran; " +
 	"if it had no effect, " + enlistOnlyOne)
@@ -58,7 +57,7 @@ func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 // endWithoutResult completes a key that another run committed. That run left no result, so duplicates learn
 // only that it committed.
 func (r *Run) endWithoutResult(ctx context.Context) runResult {
-	r.notifyOfTransaction(ctx, ErrCommittedWithoutResult)
+	r.Task.Notify(ctx, Notice{LogOnly: warningCommittedWithoutResult, Fence: r.Fence, Err: ErrCommittedWithoutResult})
 	return runResult{ending: Resolved, outcome: r.Task.EncodeCommit(r.Key)}
 }
 
@@ -74,7 +73,7 @@ func (e *Engine) followsEnlistedCommit(tx context.Context, c *Call, token driver
 	mark := enlist.Mark{Key: c.Key, Generation: granted.Generation, Token: token, Format: RecordFormat}
 	committed, err := e.commitMarks.IsCommittedInTx(tx, mark)
 	if committed {
-		c.Task.Notify(tx, Notice{Kind: NoticeTransaction, Fence: granted.Fence, Attempt: granted.Attempt, Err: ErrCommittedWithoutResult})
+		c.Task.Notify(tx, Notice{LogOnly: warningCommittedWithoutResult, Fence: granted.Fence, Err: ErrCommittedWithoutResult})
 	}
 	return committed, err
 }

@@ -72,7 +72,7 @@ func TestFailuresGuideHasTheTable(t *testing.T) {
 		fmt.Fprintf(&head, " %s |", column.name)
 		rule.WriteString("---|")
 	}
-	fmt.Fprintf(&table, "| The function |%s\n|---|%s\n", head.String(), rule.String())
+	fmt.Fprintf(&table, "| The function |%s `Enlist` |\n|---|%s---|\n", head.String(), rule.String())
 	for _, row := range endings {
 		if row.ending == engine.FailedAmbiguously {
 			continue // only NewOperation's default classifier causes it, so docs/reference/classifier.md describes it
@@ -85,7 +85,12 @@ func TestFailuresGuideHasTheTable(t *testing.T) {
 			}
 			fmt.Fprintf(&table, " %s |", word)
 		}
-		table.WriteString("\n")
+		// An enlisted function follows the first column, but once it has committed, a released key doesn't run again.
+		enlisted := words[row.want[0]]
+		if row.want[0] == engine.Release && row.ending != engine.NotStarted {
+			enlisted = "omitted or released"
+		}
+		fmt.Fprintf(&table, " %s |\n", enlisted)
 	}
 	if !strings.Contains(string(guide), table.String()) {
 		t.Errorf("docs/how-to/declare-failures.md must have this table:\n%s", &table)
