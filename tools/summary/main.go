@@ -1,6 +1,6 @@
-// Command summary reads the events of `go test -json`. It prints why tests were skipped, with one line for each reason,
-// how many checks a stall has left inconclusive, and then how many tests passed, failed and were skipped. With -complete,
-// it fails if a test was skipped for lack of a server or a program.
+// Command summary reads the events of `go test -json`. It prints how to run the tests that were skipped, how many checks
+// a stall has left inconclusive, and then how many tests passed, failed and were skipped. With -complete, it fails if a
+// test was skipped for lack of a server or a program.
 package main
 
 import (
@@ -9,22 +9,22 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"maps"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 )
 
 func main() {
 	complete := flag.Bool("complete", false, "fail if a test was skipped for lack of a server or a program")
+	servers := flag.String("servers", "", "the servers that should have been running, separated by spaces")
+	everyReason := flag.Bool("reasons", false, "list every reason for which a test was skipped")
 	flag.Parse()
 
 	s, err := read(os.Stdin)
 	if err != nil {
 		log.Fatal("the events of go test cannot be read: ", err)
 	}
-	fmt.Print(s)
+	fmt.Print(s.describe(strings.Fields(*servers), *everyReason))
 	if *complete && s.lacksServers() {
 		log.Fatal("tests were skipped for lack of a server or a program: add it to the part in tools/parts")
 	}
@@ -91,16 +91,22 @@ func (s summary) lacksServers() bool {
 	return false
 }
 
-func (s summary) String() string {
+// describe returns the summary. Its last line has the counts, in a form that other programs read.
+func (s summary) describe(expectedServers []string, everyReason bool) string {
 	var text strings.Builder
-	if s.skipped > 0 {
-		text.WriteString("\nSkipped tests, by reason:\n")
-	}
-	for _, why := range slices.Sorted(maps.Keys(s.reasons)) {
-		fmt.Fprintf(&text, "%5d  %s\n", s.reasons[why], why)
+	groups := groupSkips(s.reasons, expectedServers)
+	switch {
+	case everyReason && s.skipped > 0:
+		text.WriteString("\nSkipped tests, by reason:\n" + describeReasons(s.reasons))
+	case s.skipped > groups.missingServers.count:
+		text.WriteString("\nSkipped tests (add SKIPS=1 to list every reason):\n" + groups.describeRemedies())
 	}
 	if s.inconclusive > 0 {
 		fmt.Fprintf(&text, "\nChecks that a stall has left inconclusive: %d. With -v, their tests log why.\n", s.inconclusive)
+	}
+	if missing := groups.missingServers; missing.count > 0 {
+		fmt.Fprintf(&text, "\nWARNING: %s did not start, so this run skipped %d tests that it should have run. To see why: scripts/services up %s\n",
+			missing.list(), missing.count, strings.Join(missing.names, " "))
 	}
 	fmt.Fprintf(&text, "\n%d passed, %d failed, %d skipped\n", s.passed, s.failed, s.skipped)
 	return text.String()

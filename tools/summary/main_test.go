@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -22,7 +23,7 @@ func TestEachFailureCountsOnceEvenIfNoTestHasRun(t *testing.T) {
 		{"Action":"fail","Package":"broken"}`))
 	testenv.Must(t, err)
 
-	if got, want := s.String(), "\nSkipped tests, by reason:\n    1  no server\n\n1 passed, 2 failed, 1 skipped\n"; got != want {
+	if got, want := s.describe(nil, true), "\nSkipped tests, by reason:\n    1  no server\n\n1 passed, 2 failed, 1 skipped\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -46,7 +47,57 @@ func TestStallInATestThatPassesIsCounted(t *testing.T) {
 		{"Action":"pass","Package":"good","Test":"TestA"}`))
 	testenv.Must(t, err)
 
-	if got, want := s.String(), "inconclusive: 1."; !strings.Contains(got, want) {
+	if got, want := s.describe(nil, false), "inconclusive: 1."; !strings.Contains(got, want) {
 		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+}
+
+// skipRecorder keeps the message with which a test was skipped.
+type skipRecorder struct {
+	testing.TB
+
+	message string
+}
+
+func (r *skipRecorder) Skipf(format string, args ...any) { r.message = fmt.Sprintf(format, args...) }
+
+// The reasons come from package testenv itself, so that rewording one can't move its tests to the wrong line.
+func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
+	for _, variable := range []string{"CI", "IDEM_TEST_REQUIRE", "IDEM_TEST_MORE", "IDEM_TEST_ALL", "IDEM_TEST_MYSQL", "IDEM_TEST_GALERA", "IDEM_TEST_REDIS_CLUSTER"} {
+		t.Setenv(variable, "")
+	}
+	s := summary{passed: 9, reasons: map[string]int{}}
+	for _, skip := range []func(testing.TB){
+		func(t testing.TB) { testenv.SkipUnlessMore(t, "it builds a program") },
+		func(t testing.TB) { testenv.SkipUnlessMore(t, "it fills a table") },
+		func(t testing.TB) { testenv.SkipUnlessAll(t, "it kills a server") },
+		func(t testing.TB) { testenv.Backend(t, testenv.MySQL) },
+		func(t testing.TB) { testenv.Backend(t, testenv.RedisCluster) },
+		func(t testing.TB) { testenv.Backend(t, testenv.Galera) },
+		func(t testing.TB) { testenv.NeedProgram(t, "no-such-program") },
+		func(t testing.TB) { t.Skipf("needs %s", "ExactlyOnce") },
+	} {
+		recorder := &skipRecorder{TB: t}
+		skip(recorder)
+		s.reasons[recorder.message] += 2
+		s.skipped += 2
+	}
+
+	want := strings.Join([]string{
+		"",
+		"Skipped tests (add SKIPS=1 to list every reason):",
+		"    4  are slow; `make test-more` runs them, along with the other modules",
+		"    2  are slower still, or kill servers; `make test-all` runs them",
+		"    4  need other servers (galera, redis-cluster); `make test-all` starts them",
+		"    2  need programs (no-such-program); `scripts/install-programs` installs them",
+		"    2  don't apply to their store or to this machine",
+		"",
+		"WARNING: mysql did not start, so this run skipped 2 tests that it should have run. To see why: scripts/services up mysql",
+		"",
+		"9 passed, 0 failed, 16 skipped",
+		"",
+	}, "\n")
+	if got := s.describe([]string{"postgres", "mysql"}, false); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
