@@ -1,0 +1,87 @@
+package deps_test
+
+import (
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// frozen lists the internal packages that a released module imports from another module. Users can upgrade the main
+// module and keep an older adapter, so whatever that adapter uses from these packages is as permanent as an exported
+// name. Add a function instead of changing one's signature, and never take a package off this list, because earlier
+// releases still import it. `make compat` builds the last release's modules to check the names themselves.
+var frozen = []string{
+	"internal/admin",
+	"internal/batch",
+	"internal/bridge",
+	"internal/enlist",
+	"internal/errs",
+	"internal/failure",
+	"internal/identity",
+	"internal/outcome",
+	"internal/parallel",
+	"internal/record",
+	"internal/sqlsim",
+	"internal/syntax",
+	"internal/traits",
+	"internal/wait",
+	"transports/internal/chain",
+	"transports/internal/delivery",
+	"transports/internal/handler",
+	"transports/internal/lend",
+	"transports/internal/router",
+	"transports/internal/rpc",
+}
+
+var unreleased = []string{"examples", "integration", "tools"}
+
+func TestReleasedModulesShareOnlyFrozenInternalPackages(t *testing.T) {
+	t.Parallel()
+
+	importers := map[string]string{} // one file for each shared package
+	eachImport(t, ".", func(file, imported string) {
+		isInternal := slices.Contains(strings.Split(imported, "/"), "internal")
+		if isInternal && !isBelowAny(file, unreleased) && isFolder(imported) && moduleOf(imported) != moduleOf(path.Dir(file)) {
+			importers[imported] = file
+		}
+	})
+	if len(importers) == 0 {
+		t.Fatal("found no internal package that two modules share")
+	}
+
+	for _, imported := range slices.Sorted(maps.Keys(importers)) {
+		if !slices.Contains(frozen, imported) {
+			t.Errorf("%s imports %s from another module, which makes the names that it uses permanent; "+
+				"avoid the import, or add the package to frozen in this file", importers[imported], imported)
+		}
+	}
+}
+
+func TestFrozenPackagesStayWhereTheyAre(t *testing.T) {
+	t.Parallel()
+
+	for _, folder := range frozen {
+		if !isFolder(folder) {
+			t.Errorf("%s is missing, but modules of earlier releases import it; move it back", folder)
+		}
+	}
+}
+
+func isFolder(folder string) bool {
+	info, err := os.Stat(filepath.Join(root, folder))
+	return err == nil && info.IsDir()
+}
+
+// moduleOf returns the folder of the module that contains a folder.
+func moduleOf(folder string) string {
+	for ; folder != "."; folder = path.Dir(folder) {
+		if _, err := os.Stat(filepath.Join(root, folder, "go.mod")); err == nil {
+			break
+		}
+	}
+	return folder
+}
