@@ -168,7 +168,7 @@ func (large) List(_ context.Context, p driver.ListParams) (driver.ListResult, er
 	return driver.ListResult{Next: strconv.Itoa(part + 1)}, nil
 }
 
-func TestPageSaysThatThereMayBeOlderRecordsAndCanReadAllOfThem(t *testing.T) {
+func TestPageSaysThatThereMayBeMoreRecordsAndCanReadAllOfThem(t *testing.T) {
 	t.Parallel()
 	_, d := payments(t)
 	s := open(t, large{d})
