@@ -15,7 +15,7 @@ func TestGuideShowsCodeThatRuns(t *testing.T) {
 		testenv.Must(t, err)
 		return string(text)
 	}
-	source := read("shop.go") + read("shop_test.go")
+	source := read("shop.go") + read("shop_test.go") + read("../enlist/explore_test.go")
 	blocks := strings.Split(read("../../docs/how-to/test-crashes.md"), "```go\n")[1:]
 	if len(blocks) == 0 {
 		t.Error("docs/how-to/test-crashes.md has no Go code")
