@@ -324,7 +324,11 @@ func TestHandlerThatFollowsARulePasses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b := newBank(t)
-			b.explore(t, func(s service) idemtest.Call { return r.build(s, false) }, append(r.options, b.endingWith(1500))...)
+			options := append([]idemtest.Option{b.endingWith(1500)}, r.options...)
+			if !testenv.All() { // these never hit a statement, and other tests cover them
+				options = append(options, idemtest.Without(idemtest.Cancel, idemtest.Duplicate, idemtest.Pause))
+			}
+			b.explore(t, func(s service) idemtest.Call { return r.build(s, false) }, options...)
 		})
 	}
 }
