@@ -56,9 +56,9 @@ var libraries = []library{
 
 // Wallet is the model for sqlx, GORM, and bun.
 type Wallet struct {
-	ID     int64 `bun:",pk,autoincrement"`
-	Tenant string
-	Cents  int64
+	ID     int64  `bun:",pk,autoincrement" db:"id"`
+	Tenant string `bun:"tenant"            db:"tenant"`
+	Cents  int64  `bun:"cents"             db:"cents"`
 }
 
 const (
