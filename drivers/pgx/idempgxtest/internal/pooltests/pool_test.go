@@ -1,4 +1,4 @@
-package idempgxtest_test
+package pooltests_test
 
 import (
 	"context"
