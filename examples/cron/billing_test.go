@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	_ "modernc.org/sqlite"
+
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/bubbledb"
+)
+
+var errTimeout = errors.New("the provider did not respond")
+
+func TestMain(m *testing.M) {
+	testenv.UseMemory()
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+	m.Run()
+}
+
+func TestInvoiceIsChargedAndRecordedOnceAfterEveryFault(t *testing.T) {
+	t.Parallel()
+	var db *sql.DB
+	emptyStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
+		tb.Helper()
+		opened, err := sql.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(tb.TempDir(), "test.db")))
+		testenv.Must(tb, err)
+		tb.Cleanup(func() { _ = opened.Close() })
+		db = opened
+		return openStore(tb, db)
+	})
+	rowForEachCharge := idemtest.WithCheck(func(end idemtest.End) error {
+		var rows int
+		err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&rows)
+		if err == nil && rows != end.Effects["charge"] {
+			return fmt.Errorf("got %d payments, want %d", rows, end.Effects["charge"])
+		}
+		return err
+	})
+
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+		charges := p.Effect("charge", idemtest.Keyed())
+		b, err := newBiller(p.Store(), time.UTC, func(ctx context.Context, key, _ string, _ int64) (string, error) { return charges.Do(ctx, key) })
+		p.Must(err)
+		p.Resume(b.invoices)
+		return idemtest.Func(func(ctx context.Context) (bool, error) { return true, b.bill(ctx, "2026-03", "ann", maxAttempts) })
+	}, emptyStore, rowForEachCharge)
+}
+
+func TestOnlyADeclinedInvoiceIsAttemptedUnderANewKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, time.UTC)
+		f.faults = map[string][]error{
+			"bob": {errDeclined},
+			"cy":  {errTimeout, errTimeout},
+			"dee": slices.Repeat([]error{errDeclined}, maxAttempts),
+		}
+		for range 4 * 5 { // the bubble's clock starts on January 1
+			err := f.billAll(t.Context(), time.Now(), []string{"ann", "bob", "cy", "dee"})
+			if !errors.Is(err, errDeclined) {
+				t.Fatalf("got %v, want dee's decline", err)
+			}
+			time.Sleep(6 * time.Hour)
+		}
+		f.want(t, "ann cy bob", "2000-01 ann, 2000-01 cy, 2000-01 bob")
+	})
+}
+
+func TestRunAtLocalMidnightBillsEveryMonth(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		london, err := time.LoadLocation("Europe/London")
+		testenv.Must(t, err)
+		f := newFixture(t, london)
+		for month := time.March; month <= time.May; month++ { // summer time begins in March
+			testenv.Must(t, f.billAll(t.Context(), time.Date(2026, month, 1, 0, 0, 0, 0, london).UTC(), []string{"ann"}))
+		}
+		f.want(t, "ann ann ann", "2026-03 ann, 2026-04 ann, 2026-05 ann")
+	})
+}
+
+func TestResumeRecordsAChargeFromTheLastRunOfAMonth(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, time.UTC)
+		f.faults = map[string][]error{"ann": {errTimeout}}
+		if err := f.billAll(t.Context(), time.Date(2026, time.March, 31, 23, 0, 0, 0, time.UTC), []string{"ann"}); !errors.Is(err, errTimeout) {
+			t.Fatalf("got %v, want the timeout", err)
+		}
+		time.Sleep(time.Minute)
+		testenv.Must(t, f.invoices.ResumeOnce(t.Context()))
+		f.want(t, "ann", "2026-03 ann")
+	})
+}
+
+// fixture is a biller on SQLite. Its provider acts once for each key, and a timeout comes after the charge.
+type fixture struct {
+	*biller
+
+	db      *sql.DB
+	faults  map[string][]error // for each customer's next requests
+	replies map[string]error
+	charged []string
+}
+
+func newFixture(t *testing.T, zone *time.Location) *fixture {
+	t.Helper()
+	f := &fixture{db: bubbledb.New(t), replies: map[string]error{}}
+	var err error
+	f.biller, err = newBiller(openStore(t, f.db), zone, f.provider)
+	testenv.Must(t, err)
+	return f
+}
+
+func openStore(tb testing.TB, db *sql.DB) driver.Driver {
+	tb.Helper()
+	testenv.Must(tb, testenv.ErrorOf(db.ExecContext(tb.Context(), schema)))
+	store, err := idemsql.Open(tb.Context(), db)
+	testenv.Must(tb, err)
+	return store
+}
+
+func (f *fixture) provider(_ context.Context, key, customer string, _ int64) (string, error) {
+	var fault error
+	if next := f.faults[customer]; len(next) > 0 {
+		fault, f.faults[customer] = next[0], next[1:]
+	}
+	if _, seen := f.replies[key]; !seen {
+		if errors.Is(fault, errDeclined) {
+			f.replies[key] = errDeclined
+		} else {
+			f.replies[key], f.charged = nil, append(f.charged, customer)
+		}
+	}
+	if errors.Is(fault, errTimeout) {
+		return "", errTimeout
+	}
+	return key, f.replies[key]
+}
+
+func (f *fixture) want(t *testing.T, charged, payments string) {
+	t.Helper()
+	if got := strings.Join(f.charged, " "); got != charged {
+		t.Errorf("the provider charged %q, want %q", got, charged)
+	}
+	var got string
+	const query = "SELECT group_concat(month || ' ' || customer, ', ') FROM (SELECT month, customer FROM payments ORDER BY rowid)"
+	testenv.Must(t, f.db.QueryRowContext(t.Context(), query).Scan(&got))
+	if got != payments {
+		t.Errorf("got the payments %q, want %q", got, payments)
+	}
+}

@@ -1,0 +1,86 @@
+// Command cron bills each customer once a month, however many replicas run it. It reads a PostgreSQL connection
+// string from DATABASE_URL. See docs/how-to/protect-a-function.md.
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+	_ "time/tzdata"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+
+	idemsql "github.com/idem-go/idem/drivers/sql"
+)
+
+// Replace the time zone, the customers, and charge with your own.
+const timeZone = "Europe/London"
+
+var customers = []string{"ann", "bob"}
+
+func charge(_ context.Context, key, customer string, cents int64) (string, error) {
+	log.Printf("charged %s %d cents, with the key %s", customer, cents, key)
+	return "charge-" + key, nil
+}
+
+func main() {
+	if err := run(); err != nil {
+		log.Fatal(err)
+	}
+}
+
+func run() error {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(10)
+	b, err := openBiller(ctx, db)
+	if err != nil {
+		return err
+	}
+
+	resumed := make(chan error, 1)
+	go func() { resumed <- b.invoices.Resume(ctx) }()
+	for ctx.Err() == nil {
+		if err := b.billAll(ctx, time.Now(), customers); err != nil {
+			log.Print(err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(time.Hour):
+		}
+	}
+
+	grace, cancel := context.WithTimeout(context.Background(), 35*time.Second)
+	defer cancel()
+	return errors.Join(<-resumed, b.invoices.Drain(grace), b.ledger.Drain(grace))
+}
+
+func openBiller(ctx context.Context, db *sql.DB) (*biller, error) {
+	zone, err := time.LoadLocation(timeZone)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := db.ExecContext(ctx, schema); err != nil {
+		return nil, err
+	}
+	store, err := idemsql.Open(ctx, db)
+	if err != nil {
+		return nil, err
+	}
+	b, err := newBiller(store, zone, charge)
+	if err != nil {
+		return nil, err
+	}
+	return b, errors.Join(b.invoices.Verify(ctx), b.ledger.Verify(ctx))
+}
