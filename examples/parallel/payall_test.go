@@ -47,8 +47,13 @@ func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 		}
 		release := p.Effect("release", idemtest.Keyed()) // fails the test if it happens for a second invoice
 
+		var invoiceOfKey sync.Map // an effect sees only its own keys, so it can't notice that two invoices share one
+
 		op, payAll, err := wrap(p.Store(), parallel.Bank{
 			Pay: func(ctx context.Context, key string, invoice parallel.Invoice) (string, error) {
+				if first, _ := invoiceOfKey.LoadOrStore(key, invoice.ID); first != invoice.ID {
+					return "", fmt.Errorf("the key for %s was already used for %s", invoice.ID, first)
+				}
 				if invoice.ID == declinedID {
 					return "", parallel.ErrDeclined
 				}
