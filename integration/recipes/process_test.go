@@ -73,6 +73,19 @@ func (p *process) crash() {
 	p.cancel()
 }
 
+// untilCrash runs f, and returns early if the process crashes. A call that keeps running after it's canceled would
+// otherwise try to reach the store for a whole lease.
+func (p *process) untilCrash(f func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- f() }()
+	select {
+	case err := <-done:
+		return err
+	case <-p.ctx.Done():
+		return errCrashed
+	}
+}
+
 // op creates an operation that logs to the shop's log.
 func (p *process) op(alias idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	return must(idem.New(alias, p.store, g, append(opts, idem.WithLogger(p.log.Logger()))...))
