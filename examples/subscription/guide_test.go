@@ -38,7 +38,12 @@ func TestGuideShowsTheTestedEndings(t *testing.T) {
 
 	var rows strings.Builder
 	for _, e := range endings {
-		rows.WriteString("| " + e.name + " | " + e.want + " |\n")
+		if strings.HasPrefix(e.name, "times out, then ") {
+			e.name = "times out, then returns 401, 409, or 429, or rejects the key" // these share a row while they end alike
+		}
+		if row := "| " + e.name + " | " + e.want + " |\n"; !strings.HasSuffix(rows.String(), row) {
+			rows.WriteString(row)
+		}
 	}
 	if !strings.Contains(string(guide), "---|\n"+rows.String()+"\n") {
 		t.Errorf("%s has no table with these rows:\n%s", page, &rows)

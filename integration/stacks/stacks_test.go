@@ -151,8 +151,8 @@ func TestGuideShowsTheTestedRecipes(t *testing.T) {
 	testenv.Must(t, err)
 
 	recipes := regexp.MustCompile("```go\n(func [^`]*)```").FindAllStringSubmatch(string(guide), -1)
-	if len(recipes) != 4 {
-		t.Errorf("got %d recipes, want 4", len(recipes))
+	if len(recipes) != 3 {
+		t.Errorf("got %d recipes, want 3", len(recipes))
 	}
 	for _, recipe := range recipes {
 		if !strings.Contains(string(tested), recipe[1]) {

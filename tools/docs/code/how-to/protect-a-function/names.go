@@ -4,6 +4,7 @@ package guide
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -13,14 +14,16 @@ import (
 type Order struct{ ID int64 }
 
 var (
-	ctx          context.Context
-	payments     *idem.Operation
-	store        driver.Driver
-	order        Order
-	charge       func(context.Context) (string, error)
-	chargeOrder  func(context.Context, Order) (string, error)
-	orders       *idem.Operation
-	orderNumber  string
-	customer     string
-	sendInvoices func(context.Context) error
+	ctx         context.Context
+	payments    *idem.Operation
+	store       driver.Driver
+	order       Order
+	charge      func(context.Context) (string, error)
+	chargeOrder func(context.Context, Order) (string, error)
+	orders      *idem.Operation
+	orderNumber string
+	customer    string
+	customers   []string
+	zone        *time.Location
+	bill        func(customer string) func(context.Context) error
 )

@@ -5,11 +5,8 @@ package guide
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"net/http"
 
-	"entgo.io/ent/dialect"
-	entsql "entgo.io/ent/dialect/sql"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jmoiron/sqlx"
