@@ -4,7 +4,8 @@
 # severity: warning    somebody should look at it today
 #
 # Some of these events are very rare. increase() does not notice the first event, because the time series only begins with
-# it. Therefore the second half of such an expression finds series that did not exist ten minutes ago.
+# it. Therefore the second part of such an expression finds series that did not exist ten minutes ago. Neither part notices
+# a counter that has the same value before and after a restart, so the third finds the series of processes that just started.
 #
 # keep_firing_for needs Prometheus 2.42 or later.
 groups:
@@ -19,11 +20,21 @@ groups:
             unless idem_call_duration_seconds_count{idem_outcome="unknown"} offset 10m
           ) > 0
           or
+          sum by (idem_operation) (
+            idem_call_duration_seconds_count{idem_outcome="unknown"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
+          or
           sum by (idem_operation) (increase(idem_notices_total{idem_notice="outcome_unknown"}[10m])) > 0
           or
           sum by (idem_operation) (
             idem_notices_total{idem_notice="outcome_unknown"}
             unless idem_notices_total{idem_notice="outcome_unknown"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="outcome_unknown"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: critical
@@ -50,6 +61,11 @@ groups:
             idem_notices_total{idem_notice="failed_open"}
             unless idem_notices_total{idem_notice="failed_open"} offset 10m
           ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="failed_open"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
         labels:
           severity: critical
         annotations:
@@ -63,6 +79,11 @@ groups:
           sum by (idem_operation) (
             idem_notices_total{idem_notice="outcome_not_recorded"}
             unless idem_notices_total{idem_notice="outcome_not_recorded"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="outcome_not_recorded"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: critical
@@ -78,6 +99,11 @@ groups:
             idem_call_duration_seconds_count{idem_outcome="unreadable"}
             unless idem_call_duration_seconds_count{idem_outcome="unreadable"} offset 10m
           ) > 0
+          or
+          sum by (idem_operation) (
+            idem_call_duration_seconds_count{idem_outcome="unreadable"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
         labels:
           severity: critical
         annotations:
@@ -91,6 +117,11 @@ groups:
           sum by (idem_operation) (
             idem_notices_total{idem_notice="misused_transaction"}
             unless idem_notices_total{idem_notice="misused_transaction"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="misused_transaction"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: critical
@@ -125,6 +156,25 @@ groups:
           summary: "{{ $labels.idem_operation }}: upstream unreachable; the gateway cannot connect to the service"
           runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemupstreamunreachable
 
+      - alert: IdemResultOmitted
+        expr: |
+          sum by (idem_operation) (increase(idem_call_duration_seconds_count{idem_outcome="result_omitted"}[10m])) > 0
+          or
+          sum by (idem_operation) (
+            idem_call_duration_seconds_count{idem_outcome="result_omitted"}
+            unless idem_call_duration_seconds_count{idem_outcome="result_omitted"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_call_duration_seconds_count{idem_outcome="result_omitted"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.idem_operation }}: result omitted; a call already ran, but its retry didn't receive the result"
+          runbook_url: https://github.com/idem-go/idem/blob/main/docs/reference/alerts.md#idemresultomitted
+
       - alert: IdemLeaseLost
         expr: |
           sum by (idem_operation) (increase(idem_notices_total{idem_notice="lease_lost"}[10m])) > 0
@@ -132,6 +182,11 @@ groups:
           sum by (idem_operation) (
             idem_notices_total{idem_notice="lease_lost"}
             unless idem_notices_total{idem_notice="lease_lost"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="lease_lost"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: warning
@@ -147,6 +202,11 @@ groups:
             idem_notices_total{idem_notice="not_resumed"}
             unless idem_notices_total{idem_notice="not_resumed"} offset 10m
           ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="not_resumed"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -160,6 +220,11 @@ groups:
           sum by (idem_operation) (
             idem_notices_total{idem_notice="dead_letter"}
             unless idem_notices_total{idem_notice="dead_letter"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="dead_letter"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: warning
@@ -175,6 +240,11 @@ groups:
             idem_notices_total{idem_notice="unknown_outcome_acknowledged"}
             unless idem_notices_total{idem_notice="unknown_outcome_acknowledged"} offset 10m
           ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="unknown_outcome_acknowledged"}
+            and on (job, instance) time() - process_start_time_seconds < 600
+          ) > 0
         labels:
           severity: warning
         annotations:
@@ -188,6 +258,11 @@ groups:
           sum by (idem_operation) (
             idem_notices_total{idem_notice="hazard"}
             unless idem_notices_total{idem_notice="hazard"} offset 10m
+          ) > 0
+          or
+          sum by (idem_operation) (
+            idem_notices_total{idem_notice="hazard"}
+            and on (job, instance) time() - process_start_time_seconds < 600
           ) > 0
         labels:
           severity: warning
@@ -215,7 +290,6 @@ groups:
             unless last_over_time(idem_notices_total{idem_notice="repeated_failure", error_type="stuck_call"}[3m] offset 10m)
           ) > 0
           or
-          # A counter can have the same value before and after a restart.
           sum by (idem_operation) (
             idem_notices_total{idem_notice="repeated_failure", error_type="stuck_call"}
             and on (job, instance) time() - process_start_time_seconds < 600

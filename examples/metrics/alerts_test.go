@@ -18,6 +18,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/bridge"
 )
 
@@ -37,11 +38,12 @@ type situation struct {
 	broken    string // the method of the store that fails
 	fault     faults.CallFault
 	opts      []idem.ExecuteOption
-	run       func(context.Context, idem.ExecuteOption) // what the program does; default: one call
-	notice    idem.NoticeKind                           // a notice that is reported; default: only those of the calls
-	cause     error                                     // the error of that notice
-	waiting   time.Duration                             // for how long a call of Later has waited; 0: there is none
-	minutes   int                                       // how long the problem lasts before the alert fires; 0: once is enough
+	earlier   func(context.Context, driver.Driver) error // what another process did in the store
+	run       func(context.Context, idem.ExecuteOption)  // what the program does; default: one call
+	notice    idem.NoticeKind                            // a notice that is reported; default: only those of the calls
+	cause     error                                      // the error of that notice
+	waiting   time.Duration                              // for how long a call of Later has waited; 0: there is none
+	minutes   int                                        // how long the problem lasts before the alert fires; 0: once is enough
 }
 
 // situations maps each alert to a situation in which that alert, and no other, must fire.
@@ -55,6 +57,9 @@ var situations = map[string]situation{
 	"IdemOutcomeUnreadable": {run: func(ctx context.Context, op idem.ExecuteOption) {
 		_, _ = idem.Execute(ctx, "pay-1", func(context.Context) (string, error) { return "a receipt", nil }, op)
 		_, _ = idem.Execute(ctx, "pay-1", func(context.Context) (int, error) { return 1, nil }, op)
+	}},
+	"IdemResultOmitted": {earlier: payWithoutStoringTheResult, run: func(ctx context.Context, op idem.ExecuteOption) {
+		_, _ = idem.Execute(ctx, "pay-1", issueReceipt, op)
 	}},
 	"IdemStoreFailing": {broken: "Claim", fault: faults.CallFault{Before: true}, minutes: 1},
 	"IdemLeaseLost": {run: func(ctx context.Context, op idem.ExecuteOption) {
@@ -75,6 +80,18 @@ var situations = map[string]situation{
 	"IdemUpstreamUnreachable": {run: func(ctx context.Context, op idem.ExecuteOption) {
 		_ = idem.Do(ctx, "pay-1", func(context.Context) error { return idem.Transient(unreachedError{}) }, op)
 	}},
+}
+
+func issueReceipt(context.Context) (string, error) { return "a receipt", nil }
+
+// payWithoutStoringTheResult completes a key without a result, as a crash after an enlisted commit does in a SQL store.
+func payWithoutStoringTheResult(ctx context.Context, store driver.Driver) error {
+	payments, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithMaxResultSize(1), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return err
+	}
+	_, err = idem.Execute(ctx, "pay-1", issueReceipt, idem.On(payments))
+	return err
 }
 
 // alertsOfCounts use the background count of unknown outcomes, which needs a running clock. unknown_test.go has their timelines.
@@ -129,6 +146,31 @@ func TestEachAlertFiresOnlyInItsSituation(t *testing.T) {
 			p.wantAlert(t, alerts, "")
 			p.pass(t, s) // the second time, the time series already exist
 			p.wantAlert(t, alerts, name)
+		})
+	}
+}
+
+// A process that has one event, restarts, and has another before its first scrape reports the same counter throughout.
+func TestAlertForASingleEventFiresAgainRightAfterARestart(t *testing.T) {
+	t.Parallel()
+	alerts := readAlerts(t)
+	for _, a := range alerts {
+		s, ok := situations[a.Alert]
+		if !ok || a.For > 0 { // a problem that has to last keeps raising its counter
+			continue
+		}
+		t.Run(a.Alert, func(t *testing.T) {
+			t.Parallel()
+			p := newProgram(t)
+			for range 2 {
+				p.restart(t)
+				p.pass(t, s)
+				p.wantAlert(t, alerts, a.Alert)
+				for range 15 {
+					p.pass(t, situation{run: func(context.Context, idem.ExecuteOption) {}})
+				}
+				p.wantAlert(t, alerts, "")
+			}
 		})
 	}
 }

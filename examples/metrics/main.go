@@ -47,7 +47,7 @@ func main() {
 	log.Fatal(server.ListenAndServe())
 }
 
-// newRegistry returns a registry that exports the process's start time, which the IdemCallStuck alert uses.
+// newRegistry returns a registry that exports the process's start time, which the alerts need to notice an event right after a restart.
 func newRegistry() *prometheus.Registry {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -38,6 +38,19 @@ func newProgram(t *testing.T) *program {
 	return p
 }
 
+// restart replaces the program with a new process, whose counters begin at zero. The Prometheus server keeps its data.
+func (p *program) restart(t *testing.T) {
+	t.Helper()
+	startTime := prometheus.NewGauge(prometheus.GaugeOpts{Name: "process_start_time_seconds", Help: "When the simulated process started."})
+	startTime.Set(float64(p.now().Unix()))
+	p.registry = prometheus.NewRegistry()
+	p.registry.MustRegister(startTime)
+
+	var err error
+	p.telemetry, err = export(p.registry)
+	noError(t, err)
+}
+
 // meet simulates s. It reports s.notice if that is set, and otherwise makes the calls that s
 // describes.
 func (p *program) meet(t *testing.T, s situation) {
@@ -49,6 +62,9 @@ func (p *program) meet(t *testing.T, s situation) {
 	store, err := idemmemory.New()
 	if err != nil {
 		t.Fatal(err)
+	}
+	if s.earlier != nil {
+		noError(t, s.earlier(t.Context(), store))
 	}
 	broken := faults.Inject(store, func(c faults.Call) (f faults.CallFault) {
 		if c.Method == s.broken {
