@@ -9,6 +9,9 @@
 // The channel must use manual acknowledgments. Set its prefetch count (Channel.Qos) to limit how
 // many handlers run at once.
 //
+// Don't set the connection's amqp.Config.Recovery. A message that finishes after a reconnection can then
+// acknowledge a different one, which is lost if its handler fails. Dial and consume again instead.
+//
 // Dead letters are rejected, so RabbitMQ drops them unless the queue has a dead-letter exchange
 // (x-dead-letter-exchange).
 //

@@ -30,4 +30,8 @@
 //
 // The subscriber determines how many messages the middleware can hold and for how long. Raise its
 // acknowledgment timeout so that messages can outlast a store outage.
+//
+// A handler's context is canceled when it returns. If you set gochannel's PreserveContext, publish
+// with context.WithoutCancel(msg.Context()), or the next handler receives a canceled context, and its
+// message is redelivered forever.
 package idemwatermill
