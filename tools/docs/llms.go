@@ -58,9 +58,10 @@ Rules for Enlist:
   With GORM, pass tx.Statement.ConnPool.(gorm.Tx), and with bun, pass tx.Tx.
 - Enlist protects nothing unless its context derives from the one that idem passed in. Middleware that begins the transaction must
   run inside idem's, and authentication and panic recovery outside it.
-- Never ignore the error from Commit. If Enlist or Commit fails, respond with a 5xx or return a transient error, because the
-  transaction may have committed. If the status is already written, call panic(http.ErrAbortHandler).
-- Respond to a decline with a 4xx, which is stored and replayed. Any status below 400 is stored as a success.
+- Never ignore the error from Commit. If Enlist or Commit fails, respond with a 5xx, or outside HTTP, return a transient
+  error, because the transaction may have committed. If the status is already written, call panic(http.ErrAbortHandler).
+- idem sees only the status. Respond to a decline with a 4xx, which is stored and replayed, and to an unexpected error with a 5xx,
+  even if your framework defaults to 400. Any status below 400 is stored as a success, unless you call idemhttp.ReportError first.
 - Code before the commit can run more than once, so send a key to any service that it calls.
 - Once the transaction commits, the handler never runs again for that key, so a crash or an error skips the code after the commit.
   To be sure that an email or event is sent, enqueue it with idem.Later before the commit, using the context that Enlist returned.
@@ -70,6 +71,10 @@ Rules for Enlist:
   must look up the result instead of sending a new key.
 - Set a timeout inside the handler, because it keeps running after its client disconnects.
 - idem.Step, idem.StepOn, and idem.AfterCommit return ErrConfig under WithOwnTransaction.
+- Write a test for each handler that enlists, with idemtest.Explore on a real database. Inside its build function, create the operation
+  on p.Store() and the handler on p.DB(db), or on idempgxtest.Pool(p, pool) for pgx, but call Enlist on the store that you opened on db.
+  Pass WithStore, which must clear idem_records and your tables and return that store, and WithCheck, which must check the balances.
+  Pass IgnoreWrites only for a write that's harmless to repeat or lose, never to silence a failure.
 
 Rules for every program that uses idem:
 
@@ -78,15 +83,18 @@ Rules for every program that uses idem:
   middleware, clients must send an Idempotency-Key header, unless you pass idemhttp.WithOptionalKey.
 - Give each middleware and interceptor a principal, such as the logged-in customer, with WithPrincipal. Otherwise, one customer could
   receive another's response. Pass WithoutPrincipal only if all callers may share keys.
-- Outside middleware, combine a key that a client chose with its customer, as in idem.JoinKey(customer, key).
+- Outside middleware, combine a key that a client chose with its customer, as in idem.JoinKey(customer, key). A single-use ID, such as
+  an app store's purchase, must be the whole key, with the customer as its fingerprint, or every customer can redeem it.
 - Inside the function, use the context that it receives.
 - Send payment providers Attempt.StepKey("charge"), not Attempt.Key, and use a different purpose for each request that one function makes.
+  In a step, take the Attempt from the step's own context.
 - Under ExactlyOnce, idem commits after the function returns. Publish events with idem.Later, and invalidate caches with idem.AfterCommit.
 - To write to the database in an AtLeastOnce function that doesn't use WithOwnTransaction, such as a job or a saga, use idem.StepOn.
 - If the program uses idem.Later or idem.Resumable, run Operation.Resume in a goroutine. It retries failed jobs, and finishes
   calls that their clients abandoned.
 - Check errors with errors.Is. After idem.ErrInProgress, retry with the same key once Error.RetryAfter has passed.
-- Return transient errors unchanged, so that a retry runs the function again. Don't turn them into results.
+- A new key, or a key that you Forget, repeats every step and write. Use neither to retry work that may have had an effect.
+- Outside HTTP, return transient errors unchanged, so that a retry runs the function again. Don't turn them into results.
 - An error is transient unless the program declares it permanent. Register final errors, such as a decline, with idem.Replayable or
   idem.ReplayableSentinel.
 - The names of operations, wrapped functions, steps, handlers, and listeners are stored, so don't change them.
@@ -97,7 +105,7 @@ Rules for every program that uses idem:
 // referenced lists the directories of the packages that llms.txt covers.
 var referenced = []string{
 	".", "drivers/sql", "drivers/redis", "drivers/memory", "transports/idemhttp", "transports/idemqueue", "transports/idemevent",
-	"drivers/pgx", "idemconfig", "idemtest",
+	"drivers/pgx", "drivers/pgx/idempgxtest", "idemconfig", "idemtest",
 }
 
 // llms returns a reference of the API for coding assistants, in the form of https://llmstxt.org. It

@@ -18,7 +18,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
-	"github.com/idem-go/idem/transports/idemhttp"
 	"github.com/idem-go/idem/transports/idemlambda"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -28,17 +27,14 @@ type service struct {
 	payments, ledger, emails *idem.Operation
 }
 
-func (*service) postTopUp(http.ResponseWriter, *http.Request) {}
-
 type gatewayAdapter interface {
 	ProxyWithContext(context.Context, events.APIGatewayV2HTTPRequest) (events.APIGatewayV2HTTPResponse, error)
 }
 
 var (
-	s             *service
-	mux           *http.ServeMux
-	callerAccount func(*http.Request) (string, error)
-	httpadapter   struct {
+	s           *service
+	mux         *http.ServeMux
+	httpadapter struct {
 		NewV2 func(http.Handler) gatewayAdapter
 	}
 )
