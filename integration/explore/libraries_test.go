@@ -108,7 +108,7 @@ func withSqlx(v view) beginFunc {
 			enlist: func() error { return testenv.ErrorOf(v.store.Enlist(ctx, tx)) },
 			debit: func() error {
 				var ann Wallet
-				if err := tx.GetContext(ctx, &ann, tx.Rebind("SELECT * FROM wallets WHERE tenant = ?"), "ann"); err != nil {
+				if err := tx.GetContext(ctx, &ann, tx.Rebind("SELECT id, cents FROM wallets WHERE tenant = ?"), "ann"); err != nil {
 					return err
 				}
 				ann.Cents -= 500
