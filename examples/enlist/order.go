@@ -10,8 +10,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// This file is for an API that can't use the middleware, for example because it reports errors with
-// status 200. It uses the order's ID as the key. Adapt the queries to your tables.
+// This file is for an order that must never be paid again under a new key, so it uses the order's ID
+// as the key. Adapt the queries to your tables.
 
 var (
 	errDeclined    = errors.New("insufficient funds")
