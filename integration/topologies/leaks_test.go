@@ -105,7 +105,7 @@ func TestSessionChecksLeaveNothingBehindAPoolThatIsClosedDuringAnOutage(t *testi
 
 	closedAt := time.Now()
 	for _, db := range pools {
-		go db.Close() //nolint:errcheck // if it hangs, its goroutine is reported
+		go db.Close() // if it hangs, its goroutine is reported
 	}
 	await := func(check func() error) {
 		t.Helper()

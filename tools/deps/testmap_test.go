@@ -17,7 +17,7 @@ import (
 const testMap = ".github/TESTS.md"
 
 // mappedPattern matches a path in the map, such as `./internal/apitest` or `./drivers/sql/...`.
-var mappedPattern = regexp.MustCompile("`\\./([\\w/-]+?)(/\\.\\.\\.)?`")
+var mappedPattern = regexp.MustCompile("`\\./([\\w/-]+?)(/\\.{3})?`")
 
 func TestMapNamesEveryFolderOfTests(t *testing.T) {
 	t.Parallel()

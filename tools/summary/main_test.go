@@ -52,36 +52,35 @@ func TestStallInATestThatPassesIsCounted(t *testing.T) {
 	}
 }
 
-// skipRecorder keeps the message with which a test was skipped.
+// skipRecorder counts each skip twice, as if two tests had the same reason.
 type skipRecorder struct {
 	testing.TB
 
-	message string
+	into *summary
 }
 
-func (r *skipRecorder) Skipf(format string, args ...any) { r.message = fmt.Sprintf(format, args...) }
+func (r *skipRecorder) Skipf(format string, args ...any) {
+	r.into.reasons[fmt.Sprintf(format, args...)] += 2
+	r.into.skipped += 2
+}
 
 // The reasons come from package testenv itself, so that rewording one can't move its tests to the wrong line.
+//
+//nolint:paralleltest // it changes the environment
 func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
 	for _, variable := range []string{"CI", "IDEM_TEST_REQUIRE", "IDEM_TEST_MORE", "IDEM_TEST_ALL", "IDEM_TEST_MYSQL", "IDEM_TEST_GALERA", "IDEM_TEST_REDIS_CLUSTER"} {
 		t.Setenv(variable, "")
 	}
 	s := summary{passed: 9, reasons: map[string]int{}}
-	for _, skip := range []func(testing.TB){
-		func(t testing.TB) { testenv.SkipUnlessMore(t, "it builds a program") },
-		func(t testing.TB) { testenv.SkipUnlessMore(t, "it fills a table") },
-		func(t testing.TB) { testenv.SkipUnlessAll(t, "it kills a server") },
-		func(t testing.TB) { testenv.Backend(t, testenv.MySQL) },
-		func(t testing.TB) { testenv.Backend(t, testenv.RedisCluster) },
-		func(t testing.TB) { testenv.Backend(t, testenv.Galera) },
-		func(t testing.TB) { testenv.NeedProgram(t, "no-such-program") },
-		func(t testing.TB) { t.Skipf("needs %s", "ExactlyOnce") },
-	} {
-		recorder := &skipRecorder{TB: t}
-		skip(recorder)
-		s.reasons[recorder.message] += 2
-		s.skipped += 2
-	}
+	recorder := &skipRecorder{TB: t, into: &s}
+	testenv.SkipUnlessMore(recorder, "it builds a program")
+	testenv.SkipUnlessMore(recorder, "it fills a table")
+	testenv.SkipUnlessAll(recorder, "it kills a server")
+	testenv.Backend(recorder, testenv.MySQL)
+	testenv.Backend(recorder, testenv.RedisCluster)
+	testenv.Backend(recorder, testenv.Galera)
+	testenv.NeedProgram(recorder, "no-such-program")
+	recorder.Skipf("needs %s", "ExactlyOnce")
 
 	want := strings.Join([]string{
 		"",
