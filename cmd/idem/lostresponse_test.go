@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
@@ -47,6 +48,31 @@ func TestShowSaysWhatARetryReceivesAfterALostResponse(t *testing.T) {
 				t.Errorf("the retry received %d %s, want 409 %s", status, body, c.code)
 			}
 		})
+	}
+}
+
+// A key that ends by its commit mark is kept only for the operation's retention, after which a retry would pay again.
+func TestLostResponseIsKeptAsLongAsItsHandlerAsked(t *testing.T) {
+	t.Parallel()
+	const month = 30 * 24 * time.Hour
+	s := newEnlistingService(t)
+	retry := lostresponse.Send(t, s.op, func(r *http.Request) {
+		attempt, _ := idem.FromContext(r.Context())
+		tx := s.store.DB().MustBegin()
+		if err := errors.Join(attempt.Retain(month), testenv.ErrorOf(s.store.Enlist(r.Context(), tx)), tx.Commit()); err != nil {
+			t.Error(err)
+		}
+	})
+	if status, body := retry(); status != http.StatusConflict || !strings.Contains(body, "outcome_unknown") {
+		t.Errorf("the retry received %d %s, want 409 outcome_unknown", status, body)
+	}
+
+	shown := parse[recordJSON](t, s.command("show", "--json"))
+	if kept := time.Duration(shown.KeptSeconds) * time.Second; kept < month-24*time.Hour || !shown.Committed {
+		t.Errorf("got %+v, want a commit that's kept for a month", shown)
+	}
+	if text := s.command("show").stdout; !strings.Contains(text, "the transaction committed, but") || !strings.Contains(text, "outcome_unknown") {
+		t.Errorf("got\n%s\nwant the commit and what a retry receives", text)
 	}
 }
 

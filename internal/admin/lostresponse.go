@@ -5,7 +5,8 @@ import "github.com/idem-go/idem/internal/outcome/envelope"
 // If a handler's response is lost to a router's timeout or a hijacked connection, idemhttp stores a 1xx
 // status in its place. Such a key is completed, but its retries receive a 409 rather than what's stored.
 
-// statusOutcomeUnknown is the status that idemhttp stores if the handler also didn't enlist a transaction.
+// statusOutcomeUnknown is the status that idemhttp stores if retries must receive outcome_unknown, usually because the
+// handler didn't enlist a transaction.
 const statusOutcomeUnknown = 100
 
 // lostResponseStatus returns the status that stands in for a lost response, or 0 if o is any other outcome.
@@ -27,15 +28,18 @@ func (r Record) LostResponse() bool { return r.Outcome != nil && r.Outcome.lostR
 // ExplainLostResponse describes what a retry receives in place of a lost response, as a lowercase clause. It
 // returns "" if no response was lost.
 func (r Record) ExplainLostResponse() string {
-	const cause = "the response was lost to a timeout or a hijacked connection"
-	switch {
-	case !r.LostResponse():
+	if !r.LostResponse() {
 		return ""
-	case r.Outcome.lostResponseStatus == statusOutcomeUnknown:
-		return cause + ", and the handler enlisted no transaction, so it may or may not have taken effect; " +
-			"a retry receives outcome_unknown without running the handler"
-	case r.HasCommitMark:
-		return "the transaction committed, but " + cause + ", so a retry receives response_omitted without running the handler"
 	}
-	return cause + ", so the handler may or may not have succeeded; a retry receives response_omitted without running the handler"
+	code := "response_omitted"
+	if r.Outcome.lostResponseStatus == statusOutcomeUnknown {
+		code = "outcome_unknown"
+	}
+
+	const cause = "the response was lost to a timeout or a hijacked connection"
+	retry := "a retry receives " + code + " without running the handler"
+	if r.HasCommitMark {
+		return "the transaction committed, but " + cause + ", so " + retry
+	}
+	return cause + ", so the handler may or may not have taken effect; " + retry
 }
