@@ -201,8 +201,8 @@ func TestRiverStepThatFailsUnderAtMostOnceLeavesTheOutcomeUnknown(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			x := startTransfers(t, idem.AtMostOnce, twoSteps(failOnce(trouble)))
-			if got := x.runJob(nil); got.state != rivertype.JobStateCancelled || got.ledger != "debit" {
-				t.Errorf("got %+v, want a canceled job after one debit", got)
+			if got := x.runJob(nil); got.state != rivertype.JobStateCancelled || got.ledger != "debit" || !strings.Contains(got.lastError, trouble.Error()) {
+				t.Errorf("got %+v, want a job that was canceled with the step's error after one debit", got)
 			}
 			if got := x.runJob(nil); got.ledger != "debit" {
 				t.Errorf("after a duplicate, got %+v, want no more entries", got)
@@ -240,6 +240,9 @@ func TestRiverNeverSkipsAStepThatExactlyOnceRolledBack(t *testing.T) {
 				got := x.runJob(nil)
 				if got.state != rivertype.JobStateCancelled || got.ledger != "" || !strings.Contains(got.lastError, "remove the steps") {
 					t.Errorf("got %+v, want a canceled job with advice, and an empty ledger", got)
+				}
+				if !returnsError && !strings.Contains(got.lastError, errBankDown.Error()) {
+					t.Errorf("got the error %q, want it to include the step's", got.lastError)
 				}
 				if got := x.runJob(nil); got.state != rivertype.JobStateCompleted || got.ledger != "debit credit" {
 					t.Errorf("after inserting the job again, got %+v, want both entries", got)
