@@ -51,5 +51,11 @@ func (p *Process) closePools() {
 	}
 }
 
+// endedWhileCommitting reports whether the process ended before it learned if some writes were committed. That happens if another
+// goroutine crashes it, or if it's a duplicate that gives up on a slow database. The caller must hold world.mu.
+func (p *Process) endedWhileCommitting() bool {
+	return slices.ContainsFunc(p.sql.sessions, func(s *session) bool { return s.committing })
+}
+
 // hasOwnTx reports whether the process has a transaction open on a watched pool. The caller must hold world.mu.
 func (p *Process) hasOwnTx() bool { return slices.ContainsFunc(p.sql.sessions, (*session).inTx) }

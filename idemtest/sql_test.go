@@ -1,9 +1,14 @@
 package idemtest
 
 import (
+	"context"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/sqlsim"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -49,6 +54,55 @@ func TestEveryPointIsReachedWhenValuesDifferBetweenRuns(t *testing.T) {
 	if want := []string{"SELECT accounts 2", "SELECT accounts", "SELECT accounts 3", "SELECT accounts 4"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestCrashDuringACommitRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	var committed bool
+	emptyDatabase := WithStore(func(tb testing.TB) driver.Driver {
+		tb.Helper()
+		committed = false
+		return openMemory(tb)
+	})
+
+	Explore(t, func(p *Process) Call {
+		simulator := sqlsim.Of(p)
+		simulator.Watch(sqlsim.Pool{Close: func() {}})
+		writer, reader := simulator.Connect(), simulator.Connect()
+
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			for _, text := range []string{"BEGIN", "INSERT INTO payments VALUES (500) ON CONFLICT DO NOTHING"} {
+				writer.Before(ctx, sqlsim.Statement{Text: text})
+				writer.After(ctx, sqlsim.Statement{Text: text}, sqlsim.Result{Unchanged: committed})
+			}
+			commit, read := sqlsim.Statement{Text: "COMMIT"}, sqlsim.Statement{Text: "SELECT 1"}
+			if fault := writer.Before(ctx, commit); fault.Err != nil {
+				return "", fault.Err
+			}
+			committed = true
+			reader.Before(ctx, read) // as another goroutine might, while the commit's reply is on its way
+			reader.After(ctx, read, sqlsim.Result{})
+			writer.After(ctx, commit, sqlsim.Result{})
+			return "paid", nil
+		})
+	}, emptyDatabase, Without(Outage, LostReply))
+}
+
+func TestCallThatHangsInItsTransactionIsNotBlamedOnAMutex(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		got := plainReport(t, func(p *Process) Call {
+			conn := sqlsim.Of(p).Connect()
+			return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+				conn.After(ctx, sqlsim.Statement{Text: "BEGIN"}, sqlsim.Result{})
+				<-ctx.Done()
+				return "", ctx.Err()
+			})
+		})
+		if !strings.Contains(got, "a statement on the original pool") || strings.Contains(got, "mutex") {
+			t.Errorf("got %q, want only the remedy for an open transaction", got)
+		}
+	})
 }
 
 func TestIgnoreWritesMatchesWholeWordsInAnyCase(t *testing.T) {

@@ -18,7 +18,7 @@ type sqlHistory struct {
 
 	enlistCalled        bool
 	enlistSeen          bool // Enlist's statement went through a watched pool
-	enlistedTxCommitted bool // according to the store, so it doesn't depend on watched
+	enlistedTxCommitted bool // according to the store or a watched pool, because either one can miss a commit
 	enlistedAfterCommit bool // a retry loop called Enlist again after it missed the reply to its commit
 	commitLookupFailed  bool // a retry gave up waiting for an enlisted transaction to end
 	committedPastError  bool // an enlisted transaction committed although one of its statements failed
@@ -36,6 +36,7 @@ func (h *sqlHistory) commit(tx *ownTx) {
 	for _, write := range tx.writes {
 		write.committed, write.enlisted = true, tx.enlisted
 	}
+	h.enlistedTxCommitted = h.enlistedTxCommitted || tx.enlisted
 	h.committedPastError = h.committedPastError || tx.enlisted && tx.hadFailure
 }
 

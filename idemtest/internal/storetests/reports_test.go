@@ -251,6 +251,19 @@ func TestReportLeadsToTheCause(t *testing.T) {
 	})
 }
 
+func TestMistakeIsFoundEvenIfTheStoreCannotSeeTheCommit(t *testing.T) {
+	t.Parallel()
+	report := failing.Run(t, "outage_before_BEGIN", func(t *testing.T) {
+		t.Helper()
+		b, elsewhere := newBank(t), newBank(t)
+		idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
+			s := b.newService(p, p.DB(elsewhere.db))
+			return s.serve(func(ctx context.Context) error { return declineIf(true, s.inTx(ctx, s.enlist, exec(record))) })
+		}, b.startingWith(2000))
+	})
+	failing.WantInOrder(t, report, "a temporary failure of BEGIN became the call's final outcome")
+}
+
 func TestStatementThatWaitsForItsOwnTransactionIsNamed(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it waits for a real timeout")

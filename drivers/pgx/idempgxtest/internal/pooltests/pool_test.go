@@ -152,6 +152,27 @@ func TestWriteOnThePoolIsFound(t *testing.T) {
 	}
 }
 
+// pgx reports a query's result only when its rows are closed, which a crashed process never does.
+func TestCrashWhileReadingTheRowsOfAWriteRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	explore(t, func(ctx context.Context, s service) error {
+		rows, err := s.pool.Query(ctx, "INSERT INTO payments SELECT 500 WHERE NOT EXISTS (SELECT FROM payments) RETURNING amount")
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		for rows.Next() {
+			if _, err := s.pool.Exec(ctx, "SELECT 1"); err != nil {
+				return err
+			}
+		}
+		if err := rows.Err(); err != nil {
+			return err
+		}
+		return s.inEnlistedTx(ctx, func(pgx.Tx) error { return nil })
+	})
+}
+
 // An ignored error is harmless, because PostgreSQL refuses the commit.
 func TestFailedStatementAbortsItsTransaction(t *testing.T) {
 	t.Parallel()
