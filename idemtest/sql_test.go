@@ -56,6 +56,7 @@ func TestEveryPointIsReachedWhenValuesDifferBetweenRuns(t *testing.T) {
 	}
 }
 
+//nolint:tparallel // Explore runs its subtests one at a time
 func TestCrashDuringACommitRaisesNoAlarm(t *testing.T) {
 	t.Parallel()
 	var committed bool
