@@ -13,7 +13,7 @@ func (c *config) runBaseline(tb testing.TB) *world {
 	tb.Helper()
 
 	first := c.runSchedule(tb, faultSchedule{})
-	if !first.sql.watched || len(first.processes) == 1 { // with only one process, the very first call failed a check
+	if !first.sql.watched || c.hung.Load() || len(first.processes) == 1 { // with only one process, the very first call failed a check
 		return first
 	}
 
@@ -22,8 +22,8 @@ func (c *config) runBaseline(tb testing.TB) *world {
 	case second.missedItsPool(first):
 		second.problems[0] = problem{
 			"the handler used its process's pool in the first run, but not in the second",
-			"Create the handler and its ORM from scratch in the build function. " +
-				"A constructor that uses sync.Once keeps the first process's pool, which is closed.",
+			"Create the request, the handler, and its ORM from scratch in the build function. A request's body can be read only once, " +
+				"and a constructor that uses sync.Once keeps the first process's pool, which is closed.",
 		}
 	case len(first.problems) > 0:
 		return first

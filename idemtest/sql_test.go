@@ -4,13 +4,16 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/sqlsim"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/failing"
 )
 
 // pointNames returns the points of statements that a process sends outside a transaction, if the run without faults sent known.
@@ -104,6 +107,51 @@ func TestCallThatHangsInItsTransactionIsNotBlamedOnAMutex(t *testing.T) {
 			t.Errorf("got %q, want only the remedy for an open transaction", got)
 		}
 	})
+}
+
+// exploreWithSharedMutex tests a handler whose mutex outlives a crash. A call counts as hung as soon as it has to wait for it.
+func exploreWithSharedMutex(t *testing.T, watchesSQL bool) {
+	t.Helper()
+	var shared sync.Mutex
+	minutePassed := make(chan time.Time)
+	withoutWaiting := func(c *config) error {
+		c.after = func(time.Duration) <-chan time.Time { return minutePassed }
+		return nil
+	}
+
+	Explore(t, func(p *Process) Call {
+		if watchesSQL {
+			sqlsim.Of(p).Watch(sqlsim.Pool{Close: func() {}})
+		}
+		charge := p.Effect("charge", Keyed())
+		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+			if !shared.TryLock() {
+				minutePassed <- time.Time{}
+				shared.Lock()
+			}
+			defer shared.Unlock()
+			return charge.Do(ctx, "charge-1")
+		})
+	}, withoutWaiting, Without(Cancel, Duplicate, Pause))
+}
+
+func TestFirstHangEndsOnlyATestThatWatchesSQL(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		watchesSQL bool
+		wantHangs  int
+	}{"with SQL": {true, 1}, "without SQL": {false, 2}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			report := failing.Run(t, "", func(t *testing.T) {
+				t.Helper()
+				exploreWithSharedMutex(t, c.watchesSQL)
+			})
+			if got := strings.Count(report, "did not return within a minute"); got != c.wantHangs {
+				t.Errorf("got %d hangs, want %d:\n%s", got, c.wantHangs, report)
+			}
+		})
+	}
 }
 
 func TestIgnoreWritesMatchesWholeWordsInAnyCase(t *testing.T) {

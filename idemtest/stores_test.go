@@ -122,7 +122,11 @@ func runVictim(k killing) error {
 	if err != nil {
 		return err
 	}
-	w := (&config{build: mistakes[k.Mistake].as(k.Faulty)}).newWorld(store.Driver, faultSchedule{})
+	c, err := newConfig(mistakes[k.Mistake].as(k.Faulty), nil)
+	if err != nil {
+		return err
+	}
+	w := c.newWorld(store.Driver, faultSchedule{})
 	w.onCrash = func() {
 		w.mu.Lock()
 		left := remains{Happened: w.occurrences, Committed: w.anyTxCommitted, Scheduled: w.laterJobScheduled, Verdict: verdict(w.failureReport())}

@@ -16,6 +16,9 @@ type sqlHistory struct {
 	failure     injectedFailure // the last statement that a fault made fail
 	realFailure string          // the name of the last statement that the database itself refused
 
+	effectsAfterCommit []string // the effects that happened after an enlisted transaction committed
+	anyWriteIgnored    bool     // see [IgnoreWrites]
+
 	enlistCalled        bool
 	enlistSeen          bool // Enlist's statement went through a watched pool
 	enlistedTxCommitted bool // according to the store or a watched pool, because either one can miss a commit
@@ -28,6 +31,7 @@ type sqlHistory struct {
 type sqlWrite struct {
 	name      string
 	inJob     bool
+	inTx      bool
 	committed bool
 	enlisted  bool // it was committed by an enlisted transaction
 }
@@ -55,6 +59,7 @@ type writeCounts struct {
 	total    int
 	enlisted int
 	inJob    int
+	inTx     int
 }
 
 func (h *sqlHistory) countCommitted(name string) (n writeCounts) {
@@ -68,6 +73,9 @@ func (h *sqlHistory) countCommitted(name string) (n writeCounts) {
 		}
 		if write.inJob {
 			n.inJob++
+		}
+		if write.inTx {
+			n.inTx++
 		}
 	}
 	return n

@@ -4,8 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -118,6 +122,23 @@ func TestMistakeInTheSetupIsReportedBeforeAnyFault(t *testing.T) {
 					s.process.Must(err)
 					return servePayment(s)
 				})
+			},
+		},
+		"Enlist uses a nil store": {
+			want: []string{beforeAnyFault, "or on a nil store", "Return it from your WithStore function"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					s.store = nil
+					return servePayment(s)
+				})
+			},
+		},
+		"processes share a request": {
+			want: []string{beforeAnyFault, "Create the request", "body can be read only once"},
+			test: func(t *testing.T, b bank) {
+				r := httptest.NewRequest(http.MethodPost, "/payments", strings.NewReader(`{"amount":500}`))
+				r.Header.Set("Idempotency-Key", "k-1")
+				b.explore(t, func(s service) idemtest.Call { return idemtest.HTTP(s.protect(responding(s.pay)), r) })
 			},
 		},
 		"operation uses the original store": {
@@ -246,6 +267,145 @@ func TestReportLeadsToTheCause(t *testing.T) {
 						return errors.Join(err, s.pay(ctx))
 					})
 				}, idemtest.WantFailure())
+			},
+		},
+	})
+}
+
+//nolint:thelper // the functions are tests
+func TestOnlyADeclineIsToldToPassWantFailure(t *testing.T) {
+	t.Parallel()
+	failingWith := func(err error) func(*testing.T, bank) {
+		return func(t *testing.T, b bank) {
+			b.explore(t, func(s service) idemtest.Call { return s.serve(func(context.Context) error { return err }) })
+		}
+	}
+
+	checkFailures(t, map[string]failure{
+		"5xx": {
+			want: []string{"the call failed with 500", "Log the handler's error", "respond with a 4xx status.\n"},
+			test: failingWith(errors.New("no such customer")),
+		},
+		"4xx": {want: []string{"the call failed with 402", "pass idemtest.WantFailure"}, test: failingWith(errDeclined)},
+	})
+}
+
+//nolint:thelper // the functions are tests
+func TestWriteThatLostItsEnlistIsToldToEnlistEveryTime(t *testing.T) {
+	t.Parallel()
+	repeatedDebit := []string{"UPDATE accounts was committed 2 times", "Enlist the outermost transaction", "every time that you begin it.\n"}
+	decline := func(context.Context, *sql.Tx) error { return errDeclined }
+
+	checkFailures(t, map[string]failure{
+		"savepoint is rolled back": {
+			subtest: "crash_before_record",
+			want:    repeatedDebit,
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						return s.inTx(ctx, exec("SAVEPOINT credit"), s.enlist, exec("ROLLBACK TO credit"), withdraw)
+					})
+				})
+			},
+		},
+		"loop enlists only its first attempt": {
+			subtest: "crash_before_record",
+			want:    repeatedDebit,
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						if err := s.inTx(ctx, s.enlist, decline); !errors.Is(err, errDeclined) {
+							return err
+						}
+						return s.inTx(ctx, withdraw)
+					})
+				})
+			},
+		},
+		"but not the audit of a decline": {
+			subtest: "crash_before_record",
+			want:    []string{"INSERT audit was committed 2 times", "idemtest.IgnoreWrites"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						return errors.Join(s.inTx(ctx, s.enlist, decline), s.inTx(ctx, exec(audit)))
+					})
+				}, idemtest.WantFailure())
+			},
+		},
+	})
+}
+
+//nolint:thelper // the functions are tests
+func TestRemedyForAMissingEffectDependsOnWhetherItFollowsTheCommit(t *testing.T) {
+	t.Parallel()
+	checkFailures(t, map[string]failure{
+		"after the commit": {
+			subtest: "crash_before_payout",
+			want:    []string{"the call succeeded without payout", "Enqueue an idem.Later job for the effect before the commit", "idemtest.After"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					payout := s.process.Effect("payout", idemtest.Keyed())
+					return s.serve(func(ctx context.Context) error {
+						if err := s.pay(ctx); err != nil {
+							return err
+						}
+						return testenv.ErrorOf(payout.Do(ctx, "payout-1"))
+					})
+				})
+			},
+		},
+		"before the commit": {
+			subtest: "outage_before_charge",
+			want:    []string{"the call succeeded without charge", "wait for it, and return its error"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					charge := s.process.Effect("charge", idemtest.Keyed())
+					return s.serve(func(ctx context.Context) error {
+						_, _ = charge.Do(ctx, "charge-1")
+						return s.pay(ctx)
+					})
+				})
+			},
+		},
+	})
+}
+
+//nolint:thelper // the functions are tests
+func TestFailedCheckPointsToProcessEffectOnlyIfTheWritesWereRight(t *testing.T) {
+	t.Parallel()
+	checkFailures(t, map[string]failure{
+		"provider is called without a key": {
+			subtest: "crash_before_COMMIT",
+			want:    []string{"the card was charged 2 times", "declare it with Process.Effect"},
+			test: func(t *testing.T, b bank) {
+				var charges atomic.Int64
+				chargedOnce := idemtest.WithCheck(func(idemtest.End) error {
+					if n := charges.Swap(0); n != 1 {
+						return fmt.Errorf("the card was charged %d times", n)
+					}
+					return nil
+				})
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						charges.Add(1)
+						return s.pay(ctx)
+					})
+				}, chargedOnce)
+			},
+		},
+		"IgnoreWrites hides a double debit": {
+			subtest: "crash_before_COMMIT",
+			want:    []string{"the balance is 1000", "Make every change in the one transaction"},
+			test: func(t *testing.T, b bank) {
+				b.explore(t, func(s service) idemtest.Call {
+					return s.serve(func(ctx context.Context) error {
+						if err := s.execOnPool(ctx, debit); err != nil {
+							return err
+						}
+						return s.inTx(ctx, s.enlist, exec(record))
+					})
+				}, b.endingWith(1500), idemtest.IgnoreWrites("accounts"))
 			},
 		},
 	})
