@@ -68,7 +68,7 @@ func (r *skipRecorder) Skipf(format string, args ...any) {
 //
 //nolint:paralleltest // it changes the environment
 func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
-	for _, variable := range []string{"CI", "IDEM_TEST_REQUIRE", "IDEM_TEST_MORE", "IDEM_TEST_ALL", "IDEM_TEST_MYSQL", "IDEM_TEST_GALERA", "IDEM_TEST_REDIS_CLUSTER"} {
+	for _, variable := range []string{"PATH", "CI", "IDEM_TEST_REQUIRE", "IDEM_TEST_MORE", "IDEM_TEST_ALL", "IDEM_TEST_MYSQL", "IDEM_TEST_GALERA", "IDEM_TEST_REDIS_CLUSTER"} {
 		t.Setenv(variable, "")
 	}
 	s := summary{passed: 9, reasons: map[string]int{}}
@@ -79,7 +79,7 @@ func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
 	testenv.Backend(recorder, testenv.MySQL)
 	testenv.Backend(recorder, testenv.RedisCluster)
 	testenv.Backend(recorder, testenv.Galera)
-	testenv.NeedProgram(recorder, "no-such-program")
+	testenv.NeedProgram(recorder, "nginx")
 	recorder.Skipf("needs %s", "ExactlyOnce")
 
 	want := strings.Join([]string{
@@ -88,7 +88,7 @@ func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
 		"    4  are slow; `make test-more` runs them, along with the other modules",
 		"    2  are slower still, or kill servers; `make test-all` runs them",
 		"    4  need other servers (galera, redis-cluster); `make test-all` starts them",
-		"    2  need programs (no-such-program); `scripts/install-programs` installs them",
+		"    2  need programs (nginx); `scripts/install-programs` installs them",
 		"    2  don't apply to their store or to this machine",
 		"",
 		"WARNING: mysql did not start, so this run skipped 2 tests that it should have run. To see why: scripts/services up mysql",
