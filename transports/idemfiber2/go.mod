@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20261229230544-70e528848b0f
+	github.com/idem-go/idem v0.0.0-20261230045139-1c1f1ebd4bc3
 )
 
 require (
