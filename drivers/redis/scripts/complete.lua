@@ -6,7 +6,7 @@
 
 local owner, ends_as, new_format, new_retention, new_tombstone = struct.unpack('>c16BI4i8i8', ARGV[1])
 if not raw or token ~= owner or state == RELEASED then
-  return {LOST}
+  -- include lost.lua
 elseif state ~= CLAIMED then
   return {ALREADY, now, end_at + kept, end_at}
 end

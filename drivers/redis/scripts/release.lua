@@ -2,7 +2,7 @@
 -- Returns OK, the time, and the head of the record before the change.
 
 if not raw or token ~= ARGV[1] or (state ~= CLAIMED and state ~= RELEASED) then
-  return {LOST}
+  -- include lost.lua
 elseif state == RELEASED then
   return {OK, now, string.sub(raw, 1, HEAD)}
 end

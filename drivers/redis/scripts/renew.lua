@@ -1,7 +1,7 @@
 -- ARGV: token, lease. Returns the time and the lease's end.
 
 if not raw or token ~= ARGV[1] or state ~= CLAIMED then
-  return {LOST}
+  -- include lost.lua
 end
 local prolonged = math.min(now + ARGV[2], NEVER)
 if prolonged <= end_at then

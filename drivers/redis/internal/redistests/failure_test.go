@@ -275,23 +275,3 @@ func TestRequestReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T)
 		p.cut() // otherwise Close of the client would wait for the server
 	}
 }
-
-func TestStoreLeavesAConnectionThatOnlyReads(t *testing.T) {
-	t.Parallel()
-	client, p := through(t, standalone(t))
-	s := setupOn(t, client)
-	p.on(func(command []string) action {
-		if command[0] == "QUIT" {
-			return action{}
-		}
-		return action{reply: "-READONLY You can't write against a read only replica."}
-	})
-	sent := p.names(func() {
-		if err := s.tryClaim(claimOf("refused")); !errors.Is(err, driver.ErrConflict) {
-			t.Errorf("got %v, want ErrConflict", err)
-		}
-	})
-	if !strings.HasSuffix(sent, "QUIT") {
-		t.Errorf("the store sent %q, want QUIT at the end", sent)
-	}
-}

@@ -180,6 +180,33 @@ func TestVerifyChecksTheVersion(t *testing.T) {
 	}
 }
 
+func TestVerifyOnlyWarnsAboutServersThatMayWork(t *testing.T) {
+	t.Parallel()
+	for fields, warning := range map[string]string{
+		"maxmemory_policy:volatile-lru":               "memory limit",
+		"used_memory:1000":                            "memory limit",
+		"maxmemory_policy:noeviction":                 "",
+		"maxmemory:0\r\nmaxmemory_policy:allkeys-lru": "",
+		"maxmemory:0\r\ndragonfly_version:df-v1.35.0": "Dragonfly",
+	} {
+		client, p := through(t, standalone(t))
+		s := setupOn(t, client)
+		info := "redis_version:7.4.0\r\naof_enabled:1\r\ntotal_system_memory:8000000000\r\n" + fields + "\r\n"
+		p.on(func(command []string) action {
+			switch {
+			case command[0] == "INFO":
+				return action{reply: "$" + strconv.Itoa(len(info)) + "\r\n" + info}
+			case command[0] == "CONFIG" && command[2] == "appendfsync":
+				return action{reply: "*2\r\n+appendfsync\r\n+always"}
+			}
+			return action{}
+		})
+		if text, unfit := s.verdictOf(driver.AtMostOnce); unfit || !strings.Contains(text, warning) || warning == "" && text != "" {
+			t.Errorf("%q: unfit %v, %q", fields, unfit, text)
+		}
+	}
+}
+
 func TestPermissionsInTheGuideAreEnough(t *testing.T) {
 	t.Parallel()
 	server := spawn(t, durable...)
