@@ -2,6 +2,7 @@ package idemecho4
 
 import (
 	"net/http"
+	"reflect"
 
 	"github.com/labstack/echo/v4"
 
@@ -17,10 +18,33 @@ type exchange struct {
 	originalResponse *echo.Response
 	originalRequest  *http.Request
 	middlewareLink   chain.Link
+	client           clientWriter
 
 	handlerResponse *echo.Response // the response that the handlers write to; nil: the request is not protected
 	lastLoan        router.Loan
 }
+
+// clientWriter is what idem's middleware writes to. After a timeout, echo may point the response at the next
+// client while idem is still waiting for the store. clientWriter then bypasses the response.
+type clientWriter struct {
+	*echo.Response
+
+	request *http.Request
+	writer  http.ResponseWriter // what the response wrote to when the request arrived
+}
+
+func (w *clientWriter) target() http.ResponseWriter {
+	if w.request.Context().Err() != nil && reflect.ValueOf(w.writer).Comparable() && w.Writer != w.writer {
+		return w.writer
+	}
+	return w.Response
+}
+
+func (w *clientWriter) Header() http.Header { return w.target().Header() }
+
+func (w *clientWriter) WriteHeader(status int) { w.target().WriteHeader(status) }
+
+func (w *clientWriter) Write(p []byte) (int, error) { return w.target().Write(p) }
 
 // ServeHTTP runs the rest of the chain.
 func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {

@@ -36,7 +36,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	idemhttp.DoNotRepeat(w, r)
 	loan := router.Lend(r, x.originalRequest)
-	x.handlerWriter = &responseWriter{ResponseWriter: w, status: x.originalWriter.Status(), size: sizeNotWritten}
+	x.handlerWriter = &responseWriter{ResponseWriter: w, status: x.originalWriter.Status(), size: sizeNotWritten, run: x}
 	earlier := len(c.Errors)
 	c.Request, c.Writer = loan.Request, x.handlerWriter
 	defer func() {
