@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -69,6 +70,53 @@ func TestResolveEndsAnUnfinishedCallWithTheRetentionOfItsFunction(t *testing.T) 
 			t.Errorf("the outcome is kept for %v, want %v", left, week)
 		}
 	})
+}
+
+func TestCorrectKeepsALongerLifeUnlessTheProgramChoseOne(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		with    idem.Option
+		outcome idem.Outcome
+		want    time.Duration
+	}{
+		"a result":              {idem.WithFailureRetention(time.Hour), idem.Succeeded(nil), week},
+		"a failure":             {idem.WithWait(0), idem.Failed(errDeclined), week},
+		"a short-lived failure": {idem.WithFailureRetention(time.Hour), idem.Failed(errDeclined), time.Hour},
+		"a chosen retention":    {idem.WithRetention(time.Hour), idem.Succeeded(nil), time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(time.Hour))
+				succeed := func(context.Context) error { return nil }
+				testenv.Must(t, idem.Do(t.Context(), firstCart.ID, succeed, idem.On(op), inCheckout, idem.WithRetention(week)))
+
+				corrector, err := op.With(tc.with)
+				testenv.Must(t, err)
+				seen := cartRecord(t, op, driver.StateCompleted)
+				testenv.Must(t, corrector.Correct(t.Context(), firstCart.ID, tc.outcome, inCheckout, idem.IfUnchanged(seen)))
+				if left := cartRecord(t, op, driver.StateCompleted).LifeLeft; left != tc.want {
+					t.Errorf("the outcome is kept for %v, want %v", left, tc.want)
+				}
+			})
+		})
+	}
+}
+
+func TestFunctionThatWrapsACopyOnlyLengthensAResolvedOutcome(t *testing.T) {
+	t.Parallel()
+	for ofCopy, want := range map[time.Duration]time.Duration{time.Hour: week, 2 * week: 2 * week} {
+		synctest.Test(t, func(t *testing.T) {
+			op := newOperation(t, idem.AtMostOnce, idem.WithRetention(week))
+			changed, err := op.With(idem.WithRetention(ofCopy))
+			testenv.Must(t, err)
+			new(checkout).halfDone(t, changed)
+			testenv.Must(t, op.Resolve(t.Context(), firstCart.ID, idem.Succeeded(500), inCheckout))
+			if left := cartRecord(t, op, driver.StateCompleted).LifeLeft; left != want {
+				t.Errorf("the outcome is kept for %v, want %v", left, want)
+			}
+		})
+	}
 }
 
 func TestForgetLeavesAnOutcomeThatArrivedAfterTheLook(t *testing.T) {

@@ -29,6 +29,16 @@ func IsFromOperator(o *envelope.Outcome) bool {
 	return o.Kind == envelope.Value && o.Codec == operatorResultCodec && o.Name == ""
 }
 
+// WasEntered reports whether stored comes from [FromOperator] or [FailureFromOperator].
+func WasEntered(stored []byte) bool {
+	data, err := envelope.Open(stored)
+	if err != nil {
+		return false
+	}
+	o, err := envelope.Parse(data)
+	return err == nil && (IsFromOperator(&o) || o.Kind == envelope.Failure && o.Codec == "")
+}
+
 // DecodeFromOperator decodes a result that an operator has recorded into v, a pointer. It
 // returns an error if the result has a field that the type of v does not have, because the
 // operator may have misspelt it. If v points to an empty struct, as in a call of idem.Do,

@@ -228,7 +228,7 @@ func parseDatabaseName(path string) (string, error) {
 // pingPrimary returns an error unless a primary responds and accepts the credentials. The wait is limited, because a server
 // that is not MongoDB may never respond.
 func pingPrimary(ctx context.Context, client *mongo.Client, settings *options.ClientOptions) error {
-	wait := firstPingTimeout
+	wait := max(firstPingTimeout, *settings.ConnectTimeout)
 	if settings.ServerSelectionTimeout != nil {
 		wait += *settings.ServerSelectionTimeout
 	}

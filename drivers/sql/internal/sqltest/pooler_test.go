@@ -8,9 +8,11 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestVerifyReturnsAnErrorIfPreparedStatementsDoNotWorkThroughAPooler(t *testing.T) {
@@ -47,5 +49,21 @@ func TestVerifyReturnsAnErrorIfPreparedStatementsDoNotWorkThroughAPooler(t *test
 		_, _ = db.Exec("DROP TABLE " + table)
 		_, _ = db.Exec("DROP TABLE " + table + "_version")
 		testenv.Must(t, db.Close())
+	}
+}
+
+func TestCallsRecoverAfterASessionLosesItsPreparedStatements(t *testing.T) {
+	t.Parallel()
+	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
+		store, db := stores.SQL(t, testenv.Postgres)
+		db.SetMaxOpenConns(1)
+		op := stores.Operation(t, "payments", store, g)
+		pay := func(key string) error {
+			return idem.Do(t.Context(), key, func(context.Context) error { return nil }, idem.On(op))
+		}
+		testenv.Must(t, pay("before"))
+		db.MustExec("DISCARD ALL")
+		_ = pay("after") // this call finds out that its statement is gone
+		testenv.Must(t, pay("after"))
 	}
 }
