@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/stores"
 )
 
@@ -140,7 +141,22 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	if err != nil {
 		return nil, fmt.Errorf("idemconfig: %s: %w", alias, err)
 	}
-	return idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.commonOptions, b.optionsByAlias[alias], opts)...)
+	op, err := idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.commonOptions, b.optionsByAlias[alias], opts)...)
+	// A configuration that sets storedFailures has chosen its behavior.
+	if err == nil && o.StoredFailures == "" {
+		warnUnlessStrict(ctx, op)
+	}
+	return op, err
+}
+
+// warnUnlessStrict asks the operation rather than the configuration, because the program may have passed
+// [idem.Strict] itself.
+func warnUnlessStrict(ctx context.Context, op *idem.Operation) {
+	if b := bridge.Of(op); !b.IsStrict() {
+		b.Logger().WarnContext(ctx, "idemconfig: operation is not strict, so an outage can be stored as a final outcome",
+			"operation", op.Alias(), "hint", "set strict to true; in a running service, first follow "+
+				"https://github.com/idem-go/idem/blob/main/docs/reference/guarantees.md#programs-that-call-newoperation")
+	}
 }
 
 // openStore opens each address once, so that nested ExactlyOnce calls share a transaction.

@@ -232,8 +232,8 @@ func TestRegistryFindsOperationsByAlias(t *testing.T) {
 		`registered operations: "mails", "orders"`: testenv.ErrorOf(call(full, idem.Alias("letters"))),
 		"has no default operation":                 testenv.ErrorOf(call(without)),
 		"idem.ContextWithRegistry":                 testenv.ErrorOf(call(nil)),
-		"rename one":                               testenv.ErrorOf(idem.NewRegistry(orders, build("orders", idem.WithKeySpace("o")))),
-		"pass WithKeySpace to one of them":         testenv.ErrorOf(idem.NewRegistry(orders, build("other", idem.WithKeySpace("orders")))),
+		"rename the new one":                       testenv.ErrorOf(idem.NewRegistry(orders, build("orders", idem.WithKeySpace("o")))),
+		"pass WithKeySpace to the new one":         testenv.ErrorOf(idem.NewRegistry(orders, build("other", idem.WithKeySpace("orders")))),
 		"NewRegistry: an operation is nil":         testenv.ErrorOf(idem.NewRegistry(nil, nil)),
 	} {
 		wantError(t, err, idem.ErrConfig)
