@@ -10,25 +10,21 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// leaser claims and completes keys under AtLeastOnce and AtMostOnce, where a lease protects the running
-// function instead of a transaction. For each call, it reads a stored outcome, joins a batch, or sends its
-// own statements.
-//
-// Despite its name, it neither renews nor releases leases. [Store.Renew] and [Store.Release] use an
-// executor directly.
-type leaser struct {
+// dispatcher decides how a claim or completion outside a transaction reaches the database. For each
+// AtLeastOnce or AtMostOnce call, it reads a stored outcome, joins a batch, or sends its own statements.
+type dispatcher struct {
 	db           *database
 	batcher      *batcher
 	localClaims  *localClaims // the running ExactlyOnce calls, so that a claim on one of their keys doesn't wait for its lock
 	replayStreak replayStreak
 }
 
-func (l *leaser) claim(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	exec := l.db.poolExecutor()
-	a := row.ClaimArgs(p, l.db.dialect.Unit)
+func (d *dispatcher) claim(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	exec := d.db.poolExecutor()
+	a := row.ClaimArgs(p, d.db.dialect.Unit)
 	var seen *row.Record
 	// Read first, so that a replay doesn't have to wait for SQLite's only write lock.
-	if l.db.dialect.SingleWriter {
+	if d.db.dialect.SingleWriter {
 		var res driver.ClaimResult
 		var err error
 		if seen, res, err = exec.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
@@ -38,41 +34,41 @@ func (l *leaser) claim(ctx context.Context, p *driver.ClaimParams) (driver.Claim
 	// If an ExactlyOnce call in this process is running the key, the claim would wait for its transaction.
 	// The shortcut doesn't apply if each tenant may have its own table, where the same key is a different
 	// record.
-	if res, ok := l.localClaims.resultIfInFlight(p.Key, l.db.dialect.Unit); ok && !l.db.tenantRouting.Varies() {
+	if res, ok := d.localClaims.resultIfInFlight(p.Key, d.db.dialect.Unit); ok && !d.db.tenantRouting.Varies() {
 		return res, nil
 	}
 
 	request := &dialect.BatchRequest{Statement: stmt.Claim, Key: p.Key, Args: a, Existing: seen}
 	// A batch can't take over an existing record, so that kind of claim is sent on its own.
-	if seen == nil && l.batcher.accepts(ctx, l.batcher.claims, request) {
-		defer l.batcher.claims.Leave()
-		if err := l.batcher.claims.Enter(ctx, request); err != nil {
+	if seen == nil && d.batcher.accepts(ctx, d.batcher.claims, request) {
+		defer d.batcher.claims.Leave()
+		if err := d.batcher.claims.Enter(ctx, request); err != nil {
 			return driver.ClaimResult{}, errs.Wrapf(driver.ErrUnknown, "write may have been applied: %w", err)
 		}
 		if request.WrittenAt != 0 {
-			return l.db.newKeyClaimResult(p, request.WrittenAt), nil
+			return d.db.newKeyClaimResult(p, request.WrittenAt), nil
 		}
 	}
-	res, err := l.claimUnbatched(ctx, p, a, request.Existing)
-	return res, l.db.wrapIfBatchMaybeCommitted(request, err)
+	res, err := d.claimUnbatched(ctx, p, a, request.Existing)
+	return res, d.db.wrapIfBatchMaybeCommitted(request, err)
 }
 
 // claimUnbatched is the fallback for a claim that didn't join a batch, or that its batch couldn't decide.
 // seen is the key's record if the caller already read it, or nil.
-func (l *leaser) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
-	exec := l.db.poolExecutor()
+func (d *dispatcher) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *row.Args, seen *row.Record) (res driver.ClaimResult, err error) {
+	exec := d.db.poolExecutor()
 	// Ignore WithReadFirst if the claim statement returns the existing record anyway, because the extra
 	// read for each new key would cost more than it saves.
-	readFirst := l.db.config.readFirst && !l.db.dialect.ClaimReturnsRecord && !l.db.dialect.SingleWriter
+	readFirst := d.db.config.readFirst && !d.db.dialect.ClaimReturnsRecord && !d.db.dialect.SingleWriter
 	if seen == nil && readFirst {
 		if seen, res, err = exec.decideByReading(ctx, p, a); err != nil || res.Decision != 0 {
 			return res, err
 		}
 	}
 
-	err = l.db.retryWrite(ctx, newRetryBudget(), func() (err error) {
+	err = d.db.retryWrite(ctx, newRetryBudget(), func() (err error) {
 		if seen == nil && !readFirst {
-			if res, err = l.tryReplay(ctx, p); err != nil || res.Decision != 0 {
+			if res, err = d.tryReplay(ctx, p); err != nil || res.Decision != 0 {
 				return err
 			}
 		}
@@ -85,31 +81,31 @@ func (l *leaser) claimUnbatched(ctx context.Context, p *driver.ClaimParams, a *r
 // tryReplay looks for a stored outcome before claiming, if recent calls were all replays (see
 // [replayStreak]). It skips the read when the pool is full, because a new key would then wait for a
 // connection twice. A Decision of 0 means that the caller still has to claim.
-func (l *leaser) tryReplay(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
-	if !l.db.shouldReadBeforeClaim(&l.replayStreak) || l.db.poolFor(ctx).conns.Exhausted() {
+func (d *dispatcher) tryReplay(ctx context.Context, p *driver.ClaimParams) (driver.ClaimResult, error) {
+	if !d.db.shouldReadBeforeClaim(&d.replayStreak) || d.db.poolFor(ctx).conns.Exhausted() {
 		return driver.ClaimResult{}, nil
 	}
-	return l.db.poolExecutor().readStoredOutcome(ctx, &l.replayStreak, p)
+	return d.db.poolExecutor().readStoredOutcome(ctx, &d.replayStreak, p)
 }
 
-func (l *leaser) complete(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
-	request := &dialect.BatchRequest{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, l.db.dialect.Unit)}
+func (d *dispatcher) complete(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, err error) {
+	request := &dialect.BatchRequest{Statement: stmt.Complete, Key: p.Key, Args: row.CompleteArgs(p, d.db.dialect.Unit)}
 	// A batch runs only the final update. Steps and tombstones need a second row, and an unknown outcome
 	// needs a read first.
 	oneStatement := p.To == driver.StateCompleted && p.Step == nil && !needsOutcomeErasure(p.Retention, p.Tombstone)
-	if oneStatement && l.batcher.accepts(ctx, l.batcher.completions, request) {
-		defer l.batcher.completions.Leave()
-		if err := l.batcher.completions.Enter(ctx, request); err != nil {
+	if oneStatement && d.batcher.accepts(ctx, d.batcher.completions, request) {
+		defer d.batcher.completions.Leave()
+		if err := d.batcher.completions.Enter(ctx, request); err != nil {
 			return res, errs.Wrapf(driver.ErrUnknown, "write may have been applied: %w", err)
 		}
 		if request.WrittenAt != 0 {
-			return l.db.newCompleteResult(p, request.WrittenAt), nil
+			return d.db.newCompleteResult(p, request.WrittenAt), nil
 		}
 	}
 
-	err = l.db.retryWrite(ctx, newRetryBudget(), func() (err error) {
-		res, err = l.db.poolExecutor().completeWithArgs(ctx, p, request.Args)
+	err = d.db.retryWrite(ctx, newRetryBudget(), func() (err error) {
+		res, err = d.db.poolExecutor().completeWithArgs(ctx, p, request.Args)
 		return err
 	})
-	return res, l.db.wrapIfBatchMaybeCommitted(request, err)
+	return res, d.db.wrapIfBatchMaybeCommitted(request, err)
 }

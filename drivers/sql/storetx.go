@@ -21,9 +21,9 @@ const (
 	minCommitTimeout = 5 * time.Second
 )
 
-// ownedTx is a transaction that the store began and must end, unlike one that the application passed to
+// storeTx is a transaction that the store began and must end, unlike one that the application passed to
 // [Store.Join].
-type ownedTx struct {
+type storeTx struct {
 	db     *database
 	txPool *pool
 	conn   *sqlconn.Conn
@@ -38,12 +38,12 @@ type ownedTx struct {
 
 // newTx borrows a connection without sending BEGIN, which lets the caller read on it first. The caller must
 // call end.
-func (db *database) newTx(ctx context.Context, p *pool) (*ownedTx, error) {
+func (db *database) newTx(ctx context.Context, p *pool) (*storeTx, error) {
 	c, err := db.connForTx(ctx, p)
 	if err != nil {
 		return nil, err
 	}
-	return &ownedTx{db: db, txPool: p, conn: c}, nil
+	return &storeTx{db: db, txPool: p, conn: c}, nil
 }
 
 // connForTx borrows a connection for a transaction. A native pool that isn't a [connLender] picks its own
@@ -60,7 +60,7 @@ func (db *database) connForTx(ctx context.Context, p *pool) (*sqlconn.Conn, erro
 
 // begin begins the transaction. ctx limits only the wait for BEGIN, so canceling it later doesn't cause a
 // rollback.
-func (o *ownedTx) begin(ctx context.Context) error {
+func (o *storeTx) begin(ctx context.Context) error {
 	c := o.conn
 	// On SQLite, BEGIN waits for the file's lock under the connection's own context, so forward the
 	// caller's cancellation to it.
@@ -92,13 +92,13 @@ func (o *ownedTx) begin(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (o *ownedTx) executor() executor {
+func (o *storeTx) executor() executor {
 	return executor{db: o.db, table: o.db.table, targetPool: o.txPool, tx: o.tx, conn: o.conn, tableOfClaim: &o.tableOfClaim}
 }
 
 // armGuard activates the guard, if there is one. Call it before the user's function receives the
 // transaction.
-func (o *ownedTx) armGuard(ctx context.Context) error {
+func (o *storeTx) armGuard(ctx context.Context) error {
 	guard, tx := o.guard, o.tx
 	if guard == nil {
 		return nil
@@ -108,7 +108,7 @@ func (o *ownedTx) armGuard(ctx context.Context) error {
 
 // commitContext returns a context for completing and committing that outlives the caller's. It has a time
 // limit only on SQLite, because on a server, the watchdog already limits each request.
-func (o *ownedTx) commitContext(lease time.Duration) (ctx context.Context, stop func()) {
+func (o *storeTx) commitContext(lease time.Duration) (ctx context.Context, stop func()) {
 	if o.db.pool.conns.Remote() {
 		return context.WithoutCancel(o.conn.Context()), func() {}
 	}
@@ -116,7 +116,7 @@ func (o *ownedTx) commitContext(lease time.Duration) (ctx context.Context, stop 
 	return o.conn.Context(), func() { limit.Stop() }
 }
 
-func (o *ownedTx) commit(ctx context.Context) error {
+func (o *storeTx) commit(ctx context.Context) error {
 	if o.guard != nil {
 		o.guard.AllowCommit()
 	}
@@ -126,7 +126,7 @@ func (o *ownedTx) commit(ctx context.Context) error {
 // handleCommitResult discards the connection if a failed COMMIT may have left the transaction open, and
 // returns err. MySQL keeps the transaction open after rejecting a COMMIT, and the next BEGIN on that
 // connection would commit it.
-func (o *ownedTx) handleCommitResult(err error) error {
+func (o *storeTx) handleCommitResult(err error) error {
 	o.tx = nil
 	if err != nil {
 		o.mayBeOpenOnServer = !o.db.isCommitRejected(err)
@@ -139,7 +139,7 @@ func (o *ownedTx) handleCommitResult(err error) error {
 
 // rollback does nothing if the store already ended the transaction. It returns [sql.ErrTxDone] if the
 // user's function did.
-func (o *ownedTx) rollback() error {
+func (o *storeTx) rollback() error {
 	tx := o.tx
 	if tx == nil {
 		return nil
@@ -158,7 +158,7 @@ func (o *ownedTx) rollback() error {
 
 // end rolls back anything uncommitted and returns the connection to the pool, or closes it if it may be
 // unsafe for the next user. It can be called more than once.
-func (o *ownedTx) end() {
+func (o *storeTx) end() {
 	if o.ended {
 		return
 	}
@@ -184,7 +184,7 @@ func (o *ownedTx) end() {
 }
 
 // stopGuard removes the guard and restores the session's settings, so that the connection can return to the pool.
-func (o *ownedTx) stopGuard() error {
+func (o *storeTx) stopGuard() error {
 	ctx, cancel := context.WithTimeout(context.Background(), connCleanupTimeout)
 	defer cancel()
 
