@@ -23,7 +23,7 @@ var (
 	paidByRetry      = report{Answer: "Created", Effects: 1}
 )
 
-// lostResponseFixtures names the fixtures with HTTP status 100, which the first version after b5a9d8d6 recorded.
+// lostResponseFixtures names the fixtures with HTTP status 100, which 7b4b660a introduced.
 var lostResponseFixtures = &version{commit: "after-b5a9d8d6", format: 2}
 
 func TestStoredStatusOfALostResponseNeverRunsTheHandler(t *testing.T) {
@@ -38,6 +38,7 @@ func TestStoredStatusOfALostResponseNeverRunsTheHandler(t *testing.T) {
 		f := readFixture(t, lostResponseFixtures, store)
 		for reader, want := range map[*version]map[string]report{
 			checkout:             {lostAfterCommit: refusedAsOmitted, lostWithoutEnlist: refusedAsUnknown},
+			baseline("7b4b660a"): {lostAfterCommit: refusedAsOmitted, lostWithoutEnlist: refusedAsUnknown},
 			baseline("b5a9d8d6"): {lostAfterCommit: refusedAsOmitted, lostWithoutEnlist: refusedAsOmitted},
 		} {
 			if got := f.answersOf(t, reader, store); !maps.Equal(got, want) {
