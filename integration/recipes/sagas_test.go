@@ -171,7 +171,7 @@ func (s *shop) rowsWith(text string) string {
 	return s.text("SELECT count(*) FROM idem_records WHERE position($1 IN scope || id || coalesce(outcome, '')) > 0", []byte(text))
 }
 
-// See "What a duplicate receives" in rename-a-key.md.
+// See "What a duplicate receives" in protect-a-function.md.
 func TestCorruptedOutcomeIsReplacedWithoutRunningAgain(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
