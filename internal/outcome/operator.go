@@ -29,8 +29,8 @@ func IsFromOperator(o *envelope.Outcome) bool {
 	return o.Kind == envelope.Value && o.Codec == operatorResultCodec && o.Name == ""
 }
 
-// WasEntered reports whether stored comes from [FromOperator] or [FailureFromOperator].
-func WasEntered(stored []byte) bool {
+// EnteredByOperator reports whether stored was recorded with the command or the console, as a result or as a failure.
+func EnteredByOperator(stored []byte) bool {
 	data, err := envelope.Open(stored)
 	if err != nil {
 		return false
