@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// The actions of a form.
+// These are the actions that a form can request.
 const (
 	actionSucceeded = "succeeded"
 	actionFailed    = "failed"
@@ -21,17 +21,17 @@ const (
 	actionRetryAll  = "retry-all"
 )
 
-// unsentJobDeletedMessageKey is the key of the message in successMessageByAction that is shown after an unsent job was deleted.
+// unsentJobDeletedMessageKey selects the message in successMessageByAction that confirms an unsent job's deletion.
 const unsentJobDeletedMessageKey = "forget-unsent"
 
 // changeForm is what a user fills in to change a record.
 type changeForm struct {
 	Action              string
 	Result              string // the function's result as JSON, for actionSucceeded
-	Failure             string // the text of the function's error, for actionFailed
+	Failure             string // the function's error message, for actionFailed
 	Code, Headers, Body string // the status, header lines and body of the HTTP response, for actionResponse
 	Why                 string
-	Fence               int64 // the fence of the record when the user saw it
+	Fence               int64 // the record's fence when the user saw it
 	Status              admin.Status
 	Replace             bool // the user replaces an outcome that the record already has
 	Unsent              bool // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
@@ -49,7 +49,7 @@ func readForm(r *http.Request) changeForm {
 	}
 }
 
-// toFinding returns the outcome of the key that the user has entered in the form. Its errors are shown to the user.
+// toFinding returns the outcome that the user entered in the form. Its errors are shown to the user.
 func (f changeForm) toFinding() (admin.Finding, error) {
 	switch {
 	case f.Action == actionSucceeded:
@@ -83,8 +83,7 @@ var successMessageByAction = map[string]string{
 	actionRetryAll:             "All of this handler's waiting jobs are now due and will run when Resume picks them up.",
 }
 
-// handleChangeForm handles a submitted form. The first time, it asks for confirmation. Once the user has
-// confirmed, it changes the record.
+// handleChangeForm asks for confirmation the first time a form is submitted, and changes the record once the user confirms.
 func (h *handler) handleChangeForm(r *http.Request) (response, error) {
 	user, refusal := h.authorizedUser(r)
 	if refusal != "" {

@@ -16,14 +16,14 @@ import (
 type handler struct {
 	store       *admin.Store
 	logger      *slog.Logger
-	authorize   func(*http.Request) (string, error) // nil: nobody may change records
+	authorize   func(*http.Request) (string, error) // nil if the console is read-only
 	showResults bool
 }
 
 // response is the result of handling a request: a page, or a redirect to another page.
 type response struct {
-	status   int    // 0: 200
-	redirect string // the address of another page, which the browser opens instead
+	status   int    // 0 means 200
+	redirect string // the URL to open instead of rendering a page
 	template string
 	title    string
 	data     any
@@ -32,8 +32,7 @@ type response struct {
 // assetPaths maps the files that the pages load to their paths in assets.
 var assetPaths = map[string]string{"style.css": "assets/style.css", "console.js": "assets/console.js"}
 
-// contentSecurityPolicy is the Content-Security-Policy. The pages load only their own files, and no other site
-// can show them in a frame.
+// contentSecurityPolicy allows the pages to load only their own files, and keeps other sites from framing them.
 const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // ServeHTTP implements [http.Handler]. The last element of the path selects the page, and all links are relative, so
@@ -42,7 +41,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Security-Policy", contentSecurityPolicy)
 	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("Referrer-Policy", "same-origin") // addresses contain keys
+	header.Set("Referrer-Policy", "same-origin") // the console's URLs contain keys
 	_, name := path.Split(r.URL.Path)
 	if file := assetPaths[name]; file != "" {
 		http.ServeFileFS(w, r, assets, file)
@@ -84,7 +83,7 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 	return messagePage(http.StatusNotFound, "Page not found", "Choose a page from the links above."), nil
 }
 
-// maxFormSize is the size of the largest form, in bytes. A form can contain a result.
+// maxFormSize limits a submitted form, in bytes. It leaves room for a result.
 const maxFormSize = 4 << 20
 
 func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
@@ -110,7 +109,7 @@ func messagePage(status int, title, text string) response {
 	return response{status: status, template: "message", title: title, data: text}
 }
 
-// errorPage returns the page for an error. Errors of a store can name servers and users, so they are only logged.
+// errorPage returns the page to show for err. Store errors are only logged, because they can reveal server and user names.
 func (h *handler) errorPage(ctx context.Context, err error) response {
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
@@ -125,13 +124,13 @@ func (h *handler) errorPage(ctx context.Context, err error) response {
 		"See the server's log for details. If you were changing a record, check it again, because the change may have been applied.")
 }
 
-// errorSentence returns the text of an error as a sentence.
+// errorSentence capitalizes an error message and ends it with a period.
 func errorSentence(err error) string {
 	text := err.Error()
 	return strings.ToUpper(text[:min(1, len(text))]) + strings.TrimSuffix(text[min(1, len(text)):], ".") + "."
 }
 
-// authorizedUser returns the name of the user if the user may change records, and otherwise a sentence that says why not.
+// authorizedUser returns the user's name if they may change records, or else a sentence explaining why they can't.
 func (h *handler) authorizedUser(r *http.Request) (name, refusal string) {
 	if h.authorize == nil {
 		return "", "This console is read-only."

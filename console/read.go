@@ -91,16 +91,16 @@ func (h *handler) search(ctx context.Context, p admin.ListParams) (admin.Page, e
 	return h.store.List(ctx, p)
 }
 
-// recordData contains the data for the template of a record.
+// recordData contains the data for a record's page.
 type recordData struct {
 	Record   admin.Record
 	Now      time.Time
 	Results  bool
 	Corrects bool   // see [admin.Store.Corrects]
-	User     string // the name of the user; empty: the user may not change the record, and Refusal says why
+	User     string // empty if the user may not change the record, in which case Refusal explains why
 	Refusal  string
 	Done     string     // the message after a change
-	Form     changeForm // the form that the user has just sent
+	Form     changeForm // the form that the user just submitted
 	Problem  string     // why the form was not accepted
 }
 
@@ -108,8 +108,7 @@ func (h *handler) record(r *http.Request) (response, error) {
 	return h.showRecord(r, changeForm{}, "")
 }
 
-// showRecord returns the page of a record. If the user's form was not accepted, the page shows the form again and says
-// why.
+// showRecord returns a record's page. If the user's form was rejected, the page shows it again along with the reason.
 func (h *handler) showRecord(r *http.Request, f changeForm, problem string) (response, error) {
 	record, err := h.store.Show(r.Context(), keyFromQuery(r.URL.Query()))
 	if err != nil {
@@ -122,12 +121,12 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem string) (res
 	}}, nil
 }
 
-// keyFromQuery returns the key in the address of a page.
+// keyFromQuery reads a record's key from a page's query string.
 func keyFromQuery(query url.Values) driver.Key {
 	return driver.Key{Scope: query.Get("scope"), ID: query.Get("key")}
 }
 
-// linkTo returns the address of a page about a key. keyFromQuery reads the key from it.
+// linkTo returns a page's URL for the given key, in the form that keyFromQuery reads.
 func linkTo(page string, k driver.Key) string {
 	return page + "?" + url.Values{"scope": {k.Scope}, "key": {k.ID}}.Encode()
 }

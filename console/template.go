@@ -41,7 +41,7 @@ func parseTemplates(names ...string) map[string]*template.Template {
 // printableName returns a key, scope, or operation as the pages show it.
 func printableName(name string) string { return admin.Printable(identity.EncodeHex(name)) }
 
-// explainStatus says what the status of a record means.
+// explainStatus describes what a record's status means.
 func explainStatus(r admin.Record) string {
 	if clause := cmp.Or(r.ExplainLostResponse(), r.ExplainCommit()); clause != "" {
 		return strings.ToUpper(clause[:1]) + clause[1:] + "."
@@ -71,7 +71,7 @@ var statusExplanations = map[admin.Status]string{
 	admin.Released:   "The last run has no stored outcome but may have taken effect. The next call runs the function.",
 }
 
-// indentJSON formats JSON for people. Other text is not indented. In both cases, invisible characters are made visible.
+// indentJSON indents text if it's valid JSON. Either way, it makes invisible characters visible.
 func indentJSON(text string) string {
 	var b bytes.Buffer
 	if err := json.Indent(&b, []byte(text), "", "  "); err != nil {

@@ -12,20 +12,19 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// timelineSpan is a part of the bar that shows the times of a record.
+// timelineSpan is one segment of a record's timeline bar.
 type timelineSpan struct {
-	Kind     string  // "run", "since" or "left"; a class of the style sheet
+	Kind     string  // the CSS class: "run", "since", or "left"
 	Text     string  // for example "ran for 2 minutes"
-	X, Width float64 // in percent of the bar
+	X, Width float64 // percentages of the bar's width
 }
 
-// timeline returns the bar of a record: the run, the time since then, and the time until the
-// lease or the record expires. A run can take milliseconds and its record can last for years, so
-// the widths are logarithmic.
+// timeline divides a record's life into the run, the time since then, and the time until the lease or record
+// expires. The widths are logarithmic, because a run can take milliseconds while its record lasts for years.
 func timeline(r admin.Record, now time.Time) []timelineSpan {
 	var spans []timelineSpan
 	add := func(kind, format string, d time.Duration) {
-		d = max(0, d) // the clocks of the store and of this program can differ
+		d = max(0, d) // the store's clock can differ from ours
 		spans = append(spans, timelineSpan{Kind: kind, Text: fmt.Sprintf(format, formatDuration(d)), Width: 1 + math.Log1p(d.Seconds())})
 	}
 	switch {
@@ -70,7 +69,7 @@ func formatDuration(d time.Duration) string {
 		return d.Round(time.Millisecond).String()
 	case d < time.Minute:
 		return d.Round(time.Second).String()
-	case d >= 2*day: // whole weeks or months would hide up to half of a retention
+	case d >= 2*day: // whole weeks or months would hide up to half of a retention period
 		return humanize.Comma(int64(d/day)) + " days"
 	}
 	return strings.TrimSpace(humanize.RelTime(time.Time{}, time.Time{}.Add(d), "", ""))

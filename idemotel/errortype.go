@@ -10,11 +10,11 @@ import (
 	"github.com/idem-go/idem/internal/bridge"
 )
 
-// errorTypeKey is the attribute error.type of OpenTelemetry's semantic conventions. It is declared here because importing the
-// package semconv would require a recent version of OpenTelemetry.
+// errorTypeKey is the error.type attribute from OpenTelemetry's semantic conventions. It's declared here because
+// importing the semconv package would require a recent version of OpenTelemetry.
 const errorTypeKey = textKey("error.type")
 
-// errorTypeOf returns the attribute for an error that is not nil: the result of its method ErrorType, or its Go type.
+// errorTypeOf returns the error.type attribute for a non-nil error, using its ErrorType method or else its Go type.
 func errorTypeOf(err error) attribute.KeyValue {
 	var named interface{ ErrorType() string }
 	if errors.As(err, &named) && named.ErrorType() != "" {
@@ -29,7 +29,8 @@ func errorTypeOf(err error) attribute.KeyValue {
 	return errorTypeKey.String(fmt.Sprintf("%T", err))
 }
 
-// unwrapSingle returns the single error that a transport, fmt.Errorf or errors.Join has wrapped, or nil.
+// unwrapSingle returns the error inside a wrapper from a transport, fmt.Errorf, or errors.Join. It returns nil
+// unless there's exactly one.
 func unwrapSingle(err error) error {
 	if carrier, ok := err.(bridge.Carrier); ok {
 		return carrier.HandlerError()

@@ -27,8 +27,8 @@ const (
 	errorKey          = textKey("idem.error")
 )
 
-// durationBuckets contains the bounds of the histograms. A request to a store in memory takes
-// microseconds, and a payment can take a minute.
+// durationBuckets has to cover a wide range, because an in-memory store responds in microseconds while a payment
+// can take a minute.
 var durationBuckets = metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 
 // instruments contains the metrics.
@@ -54,8 +54,7 @@ func newInstruments(m metric.Meter) (i instruments, err error) {
 	return i, errors.Join(err, failed)
 }
 
-// callAttributes returns the attributes for a metric of a call: its operation, its guarantee, and any
-// additional attributes given.
+// callAttributes labels a measurement with the call's operation and guarantee, plus any additional attributes.
 func callAttributes(info idem.Info, more ...attribute.KeyValue) metric.MeasurementOption {
 	all := append([]attribute.KeyValue{
 		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()),
@@ -63,5 +62,5 @@ func callAttributes(info idem.Info, more ...attribute.KeyValue) metric.Measureme
 	return metric.WithAttributeSet(attribute.NewSet(all...))
 }
 
-// noticeName returns the kind in the form of an attribute value, such as "lease_lost".
+// noticeName formats k as an attribute value, such as "lease_lost".
 func noticeName(k idem.NoticeKind) string { return strings.ReplaceAll(k.String(), " ", "_") }

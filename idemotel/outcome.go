@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// errorOutcomes maps each reason why a call has no result to the value of the attribute idem.outcome.
+// errorOutcomes lists the idem.outcome attribute for each reason that a call can end without a result.
 var errorOutcomes = []struct {
 	reason error
 	name   string
@@ -23,7 +23,7 @@ var errorOutcomes = []struct {
 	{idem.ErrUnreadable, "unreadable"},
 }
 
-// outcomeOf returns how a call ended, and the attribute error.type if it failed.
+// outcomeOf returns how a call ended and, if it failed, the error.type attribute.
 func outcomeOf(info idem.Info, err error) (outcome string, failure attribute.KeyValue) {
 	if info.Ran {
 		return outcomeOfRun(err)
@@ -41,7 +41,7 @@ func outcomeOf(info idem.Info, err error) (outcome string, failure attribute.Key
 	case err == nil: // the call did not return
 		return "panicked", errorTypeKey.String("panicked")
 	}
-	return outcomeOfRun(err) // the database refused what the function wrote
+	return outcomeOfRun(err) // the database rejected the function's writes
 }
 
 func outcomeOfRun(err error) (outcome string, failure attribute.KeyValue) {

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// traceparent is the name of the header in which W3C Trace Context describes a span.
+// traceparent is the W3C Trace Context header that identifies a span.
 const traceparent = "traceparent"
 
 var traceparentPattern = regexp.MustCompile(`\b00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}\b`)
@@ -35,9 +35,9 @@ func Owner(ctx context.Context) string {
 	return "trace " + header[traceparent] + ", " + processDescription
 }
 
-// linkToOwnerSpan links the span of a call that did not run its function to the span of the call that
-// did. It reads the other span from owner, a string produced by [Owner]. There is no link if both
-// spans are the same, which happens if WithReconcile found the outcome.
+// linkToOwnerSpan links a duplicate's span to the span that ran the function, which it reads from a string
+// produced by [Owner]. It adds no link if the two spans are the same, which happens when WithReconcile found the
+// outcome.
 func linkToOwnerSpan(span trace.Span, owner string) {
 	header := propagation.MapCarrier{traceparent: traceparentPattern.FindString(owner)}
 	run := trace.SpanContextFromContext(propagation.TraceContext{}.Extract(context.Background(), header))

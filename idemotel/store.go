@@ -73,8 +73,8 @@ func (s *measuredStore) Transact(ctx context.Context, p driver.TransactParams, f
 		return driver.TransactResult{}, errors.ErrUnsupported
 	}
 	var (
-		inside  time.Duration // the time that fn took
-		failure error         // the error of fn, which is not an error of the store
+		inside  time.Duration // the time spent in fn
+		failure error         // fn's error, which doesn't count as a store error
 	)
 	began := time.Now()
 	res, err := below.Transact(ctx, p, func(ctx context.Context, claim driver.ClaimResult) (done driver.CompleteParams, err error) {
@@ -92,7 +92,7 @@ func (s *measuredStore) Transact(ctx context.Context, p driver.TransactParams, f
 	return res, err
 }
 
-// recordRequestDuration reports how long a request took, and the error of the store.
+// recordRequestDuration reports how long a request took, along with the type of any store error.
 func (s *measuredStore) recordRequestDuration(ctx context.Context, request string, took time.Duration, err error) {
 	attributes := []attribute.KeyValue{storeKey.String(s.name), storeRequestKey.String(request)}
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *measuredStore) recordRequestDuration(ctx context.Context, request strin
 	s.requestDuration.Record(ctx, took.Seconds(), metric.WithAttributeSet(attribute.NewSet(attributes...)))
 }
 
-// storeErrorTypes maps known driver errors to values of the attribute error.type.
+// storeErrorTypes lists the error.type attribute for each known driver error.
 var storeErrorTypes = []struct {
 	err  error
 	name string
@@ -113,7 +113,7 @@ var storeErrorTypes = []struct {
 	{driver.ErrUnknown, "no_reply"},
 }
 
-// storeErrorType returns the attribute error.type for an error of a driver.
+// storeErrorType returns the error.type attribute for a driver's error.
 func storeErrorType(err error) attribute.KeyValue {
 	for _, f := range storeErrorTypes {
 		if errors.Is(err, f.err) {

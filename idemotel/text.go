@@ -11,7 +11,7 @@ import (
 // textKey is the key of an attribute whose value is a string.
 type textKey attribute.Key
 
-// String returns the attribute with the value, which may contain any bytes.
+// String creates an attribute from value, which doesn't have to be valid UTF-8.
 func (k textKey) String(value string) attribute.KeyValue {
 	return attribute.Key(k).String(escapeInvalidUTF8(value))
 }

@@ -16,22 +16,22 @@ var (
 	// https://github.com/go-sql-driver/mysql#dsn-data-source-name
 	mysqlDSNPattern = regexp.MustCompile(`^(?:mysql://)?(?:([^:]*)(?::(.*))?@)?(tcp[46]?|unix)\(([^)]*)\)(/[^?#]*)\??(.*)$`)
 
-	// hostlessMySQLDSNPattern matches a MySQL DSN without a server, with which the client connects to this machine. It does not match a
-	// URL, whose colon is followed by two slashes.
+	// hostlessMySQLDSNPattern matches a MySQL DSN that omits the server, which makes the client connect to this
+	// machine. It doesn't match URLs, where the colon is followed by two slashes.
 	hostlessMySQLDSNPattern = regexp.MustCompile(`^([^:/@]*)(:(?:/?[^/].*|/)?)?@(?:tcp)?(/[^/?#@]*(?:[?#].*)?)$`)
 )
 
-// isScheme reports whether a word before a colon is the scheme of a store's URL, as in sqlite:me@/x, and not the name of a user.
+// isScheme reports whether the word before a colon is a store's URL scheme, as in sqlite:me@/x, rather than a user name.
 func isScheme(word string) bool {
 	word = strings.ToLower(word)
-	if slices.Contains([]string{"mysql", "mariadb"}, word) { // these are also usual names of users
+	if slices.Contains([]string{"mysql", "mariadb"}, word) { // these are also common user names
 		return false
 	}
 	_, err := openerForScheme(word)
 	return err == nil
 }
 
-// dsnToURL returns the URL for the DSN of a database. It returns other addresses unchanged.
+// dsnToURL converts a database DSN to a URL, and returns any other address unchanged.
 func dsnToURL(address string) (string, error) {
 	if libpqKeyValuePattern.MatchString(address) {
 		return libpqDSNToURL(address)

@@ -15,7 +15,8 @@ var (
 	inlinePrivateKeyPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
 )
 
-// secrets returns the passwords and keys in the URL, both encoded and decoded. They are sorted by length, the longest first.
+// secrets returns the passwords and keys in the URL, both encoded and decoded. The longest come first, since
+// redacting a short secret inside a longer one would leave the rest visible.
 func (u URL) secrets() []string {
 	var found []string
 	// A password that equals the user name is not hidden: errors show the user name, so hiding it there would reveal the password.
@@ -37,14 +38,14 @@ func (u URL) secrets() []string {
 	return slices.DeleteFunc(found, func(secret string) bool { return secret == "" })
 }
 
-// redact returns err without the address and its passwords.
+// redact hides the address and its passwords in err's message.
 func (u URL) redact(err error) error {
 	text := err.Error()
 	if strings.Contains(u.Address, "@") {
 		text = strings.ReplaceAll(text, u.Address, u.String())
 	}
 	for _, secret := range u.secrets() {
-		// A short password must not be found inside other words.
+		// Match whole words, so that a short password isn't found inside other words.
 		word := regexp.MustCompile(`(^|\W)` + regexp.QuoteMeta(strings.ToValidUTF8(secret, "\uFFFD")) + `(\W|$)`)
 		for range 2 { // two adjacent matches share the character between them, so one pass misses the second
 			text = word.ReplaceAllString(text, "${1}xxxxx${2}")
@@ -57,7 +58,8 @@ func (u URL) redact(err error) error {
 	return &redactedError{text: text, is: func(target error) bool { return errors.Is(err, target) }}
 }
 
-// redactedError is an error whose text contains no secrets. It has no method Unwrap, because some loggers print all wrapped errors.
+// redactedError is an error with the secrets removed from its message. It has no Unwrap method, because some
+// loggers print every wrapped error.
 type redactedError struct {
 	text string
 	is   func(target error) bool

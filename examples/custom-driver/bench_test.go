@@ -19,9 +19,6 @@ var records = flag.Int("records", 10_000, "the number of records in the larger s
 // meet the same load of the machine. The files are not synced.
 //
 //	go test ./examples/custom-driver -run='^$' -bench=Size -records=1000000 -timeout=1h
-//
-// With 1,000,000 records, a first call takes 1.25 times as long as with 1,000, a replay 1.13 times, and a poll of
-// Resume the same time. That was measured on two cores, with the file in memory and no sweep running.
 func BenchmarkSize(b *testing.B) {
 	small := fill(b, 1000)
 	large := fill(b, *records)

@@ -344,7 +344,7 @@ func TestKeysThatStepOnPassesOnAreTheSameInEachRunOfATransaction(t *testing.T) {
 		<-time.After(2 * store.Capabilities().ClockPrecision) // the next run gets another fence
 	}
 
-	// 5e5d2ed has passed these keys on.
+	// Earlier releases send these keys to providers, so they must not change.
 	want := []string{
 		"490096b8-6bf1-825a-8d82-e982791ba1e8", "9ce6138a-86c6-8e11-80b9-d7434a2e1dd1",
 		"b54f18a3-8187-8a9b-be8c-0ea10595be22", "63d84a36-80e6-8776-8dac-9b3cbccb3e91",

@@ -16,29 +16,30 @@ import (
 )
 
 const (
-	// Size is the most requests in a batch. A full batch does not wait for a send slot.
+	// Size is the maximum number of requests in a batch. A full batch doesn't wait for a send slot.
 	Size = 64
 
-	// Stall is the time after which a send slot is free again, although its batch has not returned.
+	// Stall is how long a batch can hold its send slot. After that, the slot is freed even if the batch is still in flight.
 	Stall = 50 * time.Millisecond
 
-	// keepBatchingFor is how long batching continues after there were many callers. Otherwise the first callers of each burst would be
-	// sent alone.
+	// keepBatchingFor is how long batching continues once the number of callers drops. Without it, the first requests
+	// in each burst would be sent individually.
 	keepBatchingFor = time.Second
 )
 
-// Send sends a batch, and writes the answers into its requests. It calls take once, as late as it can, to get the
-// requests whose callers still wait. ctx has no values, and ends when no caller waits any more.
+// Send sends a batch and writes each response into its request. It calls take once, as late as possible, to
+// collect the requests whose callers are still waiting. ctx carries no values, and is canceled once all of the
+// callers stop waiting.
 type Send[T any] func(ctx context.Context, take func() []T)
 
-// Limits say when requests wait for a batch. With the zero value, they wait until they fill one.
+// Limits controls when requests wait for a batch. With the zero value, they wait until the batch is full.
 type Limits struct {
 	Lanes  int           // the number of send slots: how many batches may be in flight at a time
 	Few    int64         // up to this many concurrent callers are not batched: over a network, that would cost more than it saves
 	Linger time.Duration // how long a batch that has a send slot waits for more members
 }
 
-// Batcher forms batches. It may be used concurrently.
+// Batcher groups concurrent requests into batches. It's safe for concurrent use.
 type Batcher[T any] struct {
 	// Log is where a panic is reported. It may be nil, and must be set before the first request.
 	Log *traits.Log
@@ -46,19 +47,19 @@ type Batcher[T any] struct {
 	send     Send[T]
 	limits   Limits
 	callers  atomic.Int64
-	disabled atomic.Bool // a batch has panicked
+	disabled atomic.Bool // set after a batch panics
 
 	mu                sync.Mutex
-	freeSendSlots     int              // below 0 if full batches have started without a send slot
+	freeSendSlots     int              // negative if full batches started without a send slot
 	openBatch         *pendingBatch[T] // the batch that accepts members; may be nil
-	lastManyCallersAt time.Time        // when there last were more than a few callers
+	lastManyCallersAt time.Time        // the last time there were more than limits.Few callers
 }
 
 // pendingBatch is a batch that is being filled or sent. Batcher.mu guards its fields.
 type pendingBatch[T any] struct {
 	members       []batchMember[T]
-	activeMembers int                // how many members still wait for their result
-	cancel        context.CancelFunc // nil until the batch has started
+	activeMembers int                // how many members are still waiting for a result
+	cancel        context.CancelFunc // nil until the batch starts
 	requestsTaken bool
 	done          chan struct{}
 }
@@ -88,14 +89,15 @@ func (b *Batcher[T]) Do(ctx context.Context, request T, finish func()) error {
 	return nil
 }
 
-// Accepts reports whether a request with this context may enter. Otherwise the caller sends it alone.
+// Accepts reports whether a request with this context can be batched. If it can't, the caller sends it individually.
 func (b *Batcher[T]) Accepts(ctx context.Context) bool { return ctx.Err() == nil && !b.disabled.Load() }
 
-// Enter returns after the request has been in a batch, or at once if there are few callers. If the request has no result, the
-// caller sends it alone. Then it calls [Batcher.Leave], also after an error.
+// Enter adds the request to a batch and waits for that batch, or returns immediately if there are only a few
+// callers. If the request has no result afterward, the caller sends it individually. The caller must then call
+// [Batcher.Leave], even after an error.
 //
-// If ctx ends while the request is being sent, Enter returns ctx.Err(). The request may still take effect, and the caller
-// must not touch it.
+// If ctx is done while the request is in flight, Enter returns ctx.Err(). The request may still take effect, and
+// the caller must not touch it.
 func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	b.callers.Add(1)
 	if g, index := b.join(request); g != nil {
@@ -110,7 +112,7 @@ func (b *Batcher[T]) Enter(ctx context.Context, request T) error {
 	return nil
 }
 
-// Leave ends what Enter began: the caller no longer counts as a concurrent caller.
+// Leave stops counting a caller that [Batcher.Enter] counted as concurrent.
 func (b *Batcher[T]) Leave() { b.callers.Add(-1) }
 
 // join adds the request to the open batch. It returns nil if there are too few callers to batch.
@@ -140,7 +142,7 @@ func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 	return g, len(g.members) - 1
 }
 
-// cancelMember removes a member from its batch, and reports whether its request was taken before.
+// cancelMember removes a member from its batch, and reports whether its request was already taken for sending.
 func (b *Batcher[T]) cancelMember(g *pendingBatch[T], index int) (taken bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -190,7 +192,8 @@ func (b *Batcher[T]) runBatch(ctx context.Context, g *pendingBatch[T]) {
 	close(g.done)
 }
 
-// sendAndRecover sends g. After a panic, which no caller could recover, it disables batching, so that all requests are sent alone.
+// sendAndRecover sends g. No caller could recover from a panic here, so it recovers and disables batching, after
+// which all requests are sent individually.
 func (b *Batcher[T]) sendAndRecover(ctx context.Context, g *pendingBatch[T]) {
 	defer func() {
 		if cause := recover(); cause != nil && !b.disabled.Swap(true) {
@@ -218,7 +221,7 @@ func (b *Batcher[T]) takeRequests(g *pendingBatch[T]) []T {
 	return requests
 }
 
-// releaseSendSlot gives the send slot of g to the next batch.
+// releaseSendSlot hands g's send slot to the next batch.
 func (b *Batcher[T]) releaseSendSlot(g *pendingBatch[T]) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

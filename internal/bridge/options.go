@@ -2,18 +2,18 @@ package bridge
 
 import "github.com/idem-go/idem/internal/identity"
 
-// NamedScope is implemented by an option that transports pass to idem.Operation.With. It says that
-// the first scope of each call names a handler. Only the further scopes identify the caller.
+// NamedScope is implemented by an option that transports pass to idem.Operation.With. It indicates that each
+// call's first scope is a handler's name, so only the remaining scopes identify the caller.
 type NamedScope interface{ FirstScopeIsName() }
 
-// FirstFormatOption is an option of a call that knows where the first format kept the record of the call.
+// FirstFormatOption is a call option that knows where the first format stored the call's record.
 type FirstFormatOption interface {
-	// FirstFormatAddresses returns the places to look at, given the present key and scopes.
+	// FirstFormatAddresses returns the addresses to check, given the current key and scopes.
 	FirstFormatAddresses(present identity.Address) []identity.Address
 }
 
-// FirstFormatInput is the input of a wrapped function that had another key in the first format.
+// FirstFormatInput is a wrapped function's input whose key was different in the first format.
 type FirstFormatInput interface {
-	// FirstFormatKey returns the former key, given the present one.
+	// FirstFormatKey returns the former key, given the current one.
 	FirstFormatKey(key string) string
 }

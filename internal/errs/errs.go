@@ -1,10 +1,11 @@
-// Package errs has the errors with which this repository's drivers describe a failed commit, and a way to wrap a sentinel without
-// printing it. It also has errors.AsType for Go 1.25, the oldest version that idem supports.
+// Package errs defines the errors that this repository's drivers use to describe a failed commit, and a way to
+// wrap a sentinel without printing it. It also backports errors.AsType to Go 1.25, the oldest version that idem
+// supports.
 package errs
 
 import "errors"
 
-// As returns the first error of type E in the tree of err, as [errors.As] finds it.
+// As returns the first error of type E in err's tree, following the rules of [errors.As].
 func As[E error](err error) (E, bool) {
 	if found, ok := err.(E); ok || err == nil { //nolint:errorlint // the usual cases need no allocation
 		return found, ok

@@ -1,6 +1,5 @@
-// Package firstformat has what stores tell package idem about records of the first format.
-// That format kept the keys of wrapped functions and HTTP routes in other scopes; see
-// idem.WithFirstFormat.
+// Package firstformat lets stores tell package idem about records in the first format, which used different scopes
+// for the keys of wrapped functions and HTTP routes. See idem.WithFirstFormat.
 package firstformat
 
 import (
@@ -11,15 +10,14 @@ import (
 
 // Store is a driver that knows whether it was used with the first format.
 type Store interface {
-	// MayHaveFirstFormat returns false if it is certain that the store has no record of the first
-	// format. Once the answer is known, it sends no request.
+	// MayHaveFirstFormat returns false if the store definitely has no records in the first format. Once it knows the
+	// result, it sends no more requests.
 	MayHaveFirstFormat(ctx context.Context) bool
 }
 
-// Judge is a [Store] that can be asked about a record.
+// Judge is a [Store] that can determine an individual record's format.
 type Judge interface {
-	// IsFirstFormat reports whether a record without an owner is one of the first format. It returns an
-	// error if it cannot tell.
+	// IsFirstFormat reports whether a record without an owner is in the first format. It returns an error if it can't tell.
 	IsFirstFormat(ctx context.Context, r driver.Record) (bool, error)
 }
 

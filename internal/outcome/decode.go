@@ -10,14 +10,13 @@ import (
 // maxOmittedFieldDepth limits how deeply [hasOmittedZeroField] looks into a value.
 const maxOmittedFieldDepth = 16
 
-// skipReportingCodec is a codec that can tell whether it has skipped a stored field.
+// skipReportingCodec is a codec that can report whether it skipped a stored field.
 type skipReportingCodec interface {
 	DecodeSkipping(data []byte, v any) (skipped bool, err error)
 }
 
-// Decode decodes a stored value into v, a pointer. If the value of a stored field was dropped, while
-// another field of v was not stored, Decode returns the name of the first field. That is what a
-// renamed field looks like.
+// Decode decodes a stored value into the pointer v, and watches for signs of a renamed field. If a stored field's
+// value was dropped while one of v's fields had no stored value, it returns the dropped field's name.
 func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
 	s, ok := c.(skipReportingCodec)
 	parse := treeParserFor(c.Name())

@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-// Match says whether a stored name is that of a type.
+// Match describes how well a stored type name matches a type.
 type Match uint8
 
-// The matches, from the worst to the best.
+// These are the possible matches, from worst to best.
 const (
 	Other    Match = iota // it names another type
 	Possibly              // it differs only where the type has a part with a fixed name, which may have been renamed
 	Same
 )
 
-// Match compares the name of a stored value with the names of the type. The major versions in import
-// paths do not count, and neither does the version of Go.
+// Match compares a stored type name with t's current and former names. It ignores major versions in import paths,
+// as well as differences between Go versions.
 //
-// The name of a list, a map or a generic type contains the Go names of its parts, even if they have
-// fixed names. So a part with a fixed name may have had any Go name when the value was stored.
+// The name of a list, map, or generic type contains the Go names of its parts, even if they have fixed names. A
+// part with a fixed name may therefore have had any Go name when the value was stored.
 func (t *Type) Match(stored string) Match {
 	if t.Has(stored) {
 		return Same
@@ -50,7 +50,7 @@ func matchTypeNameParts(own, stored string, parts map[string][]string) Match {
 		case fixed && slices.ContainsFunc(names, func(name string) bool { return withoutVersions(name) == storedPart }):
 		case fixed && strings.Contains(storedPart, ".") && parts[storedPart] == nil:
 			match = Possibly
-		default: // compare the next word or sign, which may lead into the arguments of a generic type
+		default: // compare the next identifier or symbol, which may lead into a generic type's arguments
 			ownPart, storedPart = own[:max(identifierLength(own), 1)], stored[:max(identifierLength(stored), 1)]
 			if ownPart != storedPart {
 				return Other
@@ -94,7 +94,7 @@ func typeNameLength(s string) int {
 }
 
 var (
-	// majorVersionPattern matches the suffix of a module's path. It begins with v2, so a folder v1 is no such suffix.
+	// majorVersionPattern matches a module path's major version suffix. These start at v2, so a directory named v1 doesn't count.
 	majorVersionPattern = regexp.MustCompile(`/v(?:[2-9]|[1-9]\d+)([/.])`)
 	// gopkgVersionPattern matches the version in a path such as gopkg.in/yaml.v3. Inside the name of a generic type,
 	// the compiler escapes its dot.

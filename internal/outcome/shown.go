@@ -14,9 +14,9 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// decodeAdminJSON sets v from the JSON that package admin makes of MessagePack, and reports whether it
-// could. That JSON differs from encoding/json's: it ignores json tags, has base64 for all bytes and
-// for types that encode themselves, and has JSON in the keys of maps.
+// decodeAdminJSON sets v from package admin's JSON rendering of MessagePack, and reports whether it succeeded.
+// Unlike encoding/json, that rendering ignores json tags, uses base64 for all bytes and for types that encode
+// themselves, and puts JSON in map keys.
 func decodeAdminJSON(data []byte, v reflect.Value) bool {
 	if !v.CanSet() {
 		return false

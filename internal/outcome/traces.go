@@ -7,11 +7,11 @@ import (
 	"slices"
 )
 
-// Traces identify the errors that a failure has wrapped, by a hash of the type and the text of each. They let
-// [errors.Is] find an error that the operation does not name.
+// Traces identify the errors that a failure wrapped by hashing each one's type and message. They let [errors.Is]
+// find an error that isn't registered with the operation.
 //
-// They are stored after the errors of a failure, in the same form, under the empty name. No error has that name, so
-// earlier releases skip them.
+// They're stored after the failure's errors, in the same form but with an empty name. Earlier releases skip them,
+// because no error has that name.
 type Traces []errorHash
 
 type errorHash [16]byte
@@ -19,7 +19,7 @@ type errorHash [16]byte
 // maxErrorHashes limits the size of a stored failure.
 const maxErrorHashes = 64
 
-// Traced is an error that stands for a stored failure with traces.
+// Traced is an error that represents a stored failure with traces.
 type Traced interface{ Traces() Traces }
 
 func hashError(err error) errorHash {
@@ -28,7 +28,7 @@ func hashError(err error) errorHash {
 	return errorHash(sum[:len(errorHash{})])
 }
 
-// Has reports whether the failure has wrapped an error with the type and the text of target.
+// Has reports whether the failure wrapped an error with the same type and message as target.
 func (ts Traces) Has(target error) bool {
 	return target != nil && slices.Contains(ts, hashError(target))
 }

@@ -3,17 +3,16 @@ package parallel
 
 import "runtime"
 
-// goroutineExit is how the goroutine of a group ended.
+// goroutineExit records how a group's goroutine ended.
 type goroutineExit struct {
 	panicValue   any
 	calledGoexit bool // it called runtime.Goexit
 }
 
-// Groups calls handle for each index in groups, and returns when all calls have
-// returned. It handles the indexes of one group one after the other. Different
-// groups run concurrently, up to the given limit. If handle panics or calls
-// [runtime.Goexit], the rest of its group is skipped. Once the other groups have
-// finished, the panic or the exit is repeated in the caller's goroutine.
+// Groups calls handle for each index in groups and waits for all of the calls to return. Indexes within a group
+// are handled sequentially, while up to limit groups run concurrently. If handle panics or calls [runtime.Goexit],
+// the rest of its group is skipped, and the panic or exit is repeated in the caller's goroutine once the other
+// groups finish.
 func Groups(groups [][]int, limit int, handle func(i int)) {
 	slots, ends := make(chan struct{}, limit), make(chan goroutineExit, len(groups))
 	for _, group := range groups {

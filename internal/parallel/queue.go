@@ -2,7 +2,7 @@ package parallel
 
 import "sync"
 
-// Queue runs jobs in a limited number of goroutines, which end when there is no job. It may be used concurrently.
+// Queue runs jobs in a limited number of goroutines, which exit when there's no work left. It's safe for concurrent use.
 type Queue struct {
 	maxRunning, maxWaiting int
 
@@ -11,7 +11,7 @@ type Queue struct {
 	waiting []func()
 }
 
-// NewQueue returns a queue in which up to running jobs run at the same time, and up to waiting further ones wait.
+// NewQueue returns a queue with the given limits on running and waiting jobs.
 func NewQueue(running, waiting int) *Queue { return &Queue{maxRunning: running, maxWaiting: waiting} }
 
 // Add adds a job. It returns false if the queue is full.

@@ -1,4 +1,4 @@
-// Package ratelog bounds the rate of log lines, and says how many it has left out.
+// Package ratelog rate-limits log lines and reports how many it dropped.
 package ratelog
 
 import (
@@ -12,7 +12,7 @@ const (
 	Period = 10 * time.Second
 )
 
-// Limit decides which lines are logged. The zero value is ready for use, and it may be used concurrently.
+// Limit decides which lines are logged. The zero value is ready to use, and it's safe for concurrent use.
 type Limit struct {
 	mu             sync.Mutex
 	periodEnd      time.Time // when the current period ends
@@ -21,9 +21,9 @@ type Limit struct {
 	omittedLines   int // the lines left out since sumUp was last called
 }
 
-// Allow reports whether a line may be logged. Of the lines about one subject, it allows the first in each period; the
-// empty subject has no such limit. If a period has too many lines, sumUp is called at its end with the number of those
-// that were left out.
+// Allow reports whether a line may be logged. It allows only the first line about each subject in a period, unless
+// the subject is empty. If a period has too many lines, sumUp is called at the end of it with the number that were
+// dropped.
 func (l *Limit) Allow(subject string, sumUp func(omitted int)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,8 +2,8 @@ package shape
 
 import "reflect"
 
-// methodLookups finds the methods that this package may be asked about. Each name must be a constant in its call of
-// MethodByName: after a call with a variable, the linker keeps every exported method of the user's program.
+// methodLookups has a lookup for each method that this package may be asked about. Each MethodByName call must use
+// a constant, because a variable would make the linker keep every exported method in the user's program.
 var methodLookups = map[string]func(reflect.Type) (reflect.Method, bool){
 	"Cmp":            func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("Cmp") },
 	"EncodeMsgpack":  func(t reflect.Type) (reflect.Method, bool) { return t.MethodByName("EncodeMsgpack") },

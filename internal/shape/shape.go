@@ -41,9 +41,8 @@ func Addressable(v reflect.Value) reflect.Value {
 	return copied
 }
 
-// Field returns a field of the struct v, so that its methods can be called even if it is not
-// exported. It returns the zero Value if the field belongs to an embedded pointer that is nil. The
-// caller must not change the field.
+// Field returns a field of the struct v in a form whose methods can be called even if the field is unexported. It
+// returns the zero Value if the field is behind a nil embedded pointer. The caller must not modify the field.
 func Field(v reflect.Value, index []int) reflect.Value {
 	field, err := Addressable(v).FieldByIndexErr(index)
 	if err != nil || field.CanInterface() {
@@ -52,7 +51,7 @@ func Field(v reflect.Value, index []int) reflect.Value {
 	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
 }
 
-// Deref returns the type that t points to, or t if it is no pointer.
+// Deref returns the type that t points to, or t itself if it isn't a pointer.
 func Deref(t reflect.Type) reflect.Type {
 	if t.Kind() == reflect.Pointer {
 		return t.Elem()
@@ -72,7 +71,7 @@ func Opaque(t reflect.Type) bool {
 	})
 }
 
-// NoData reports whether the values of t say nothing about a request or a result: locks, loggers,
+// NoData reports whether values of type t are irrelevant to a request or result. That's true of locks, loggers,
 // contexts, and the metadata that the AWS SDK adds to each response.
 func NoData(t reflect.Type) bool {
 	base := Deref(t)
@@ -87,8 +86,8 @@ func NoData(t reflect.Type) bool {
 	return t.Kind() == reflect.Interface && t.Implements(reflect.TypeFor[context.Context]())
 }
 
-// DataFields returns the fields of the struct t that may hold data. It leaves out those of
-// [NoData], the bookkeeping of protobuf messages, and unexported fields with the tag "-".
+// DataFields returns the fields of the struct t that may hold data. It omits fields whose types match [NoData],
+// protobuf's bookkeeping fields, and unexported fields tagged "-".
 func DataFields(t reflect.Type) []reflect.StructField { return cachedDataFields(t) }
 
 var cachedDataFields = Cached(func(t reflect.Type) []reflect.StructField {
@@ -134,8 +133,8 @@ func Contains(t reflect.Type, match, skip func(reflect.Type) bool) bool {
 	return false
 }
 
-// Promoted reports whether t is a struct whose named method is that of an embedded field. It
-// recognises such a method by its compiler-generated wrapper.
+// Promoted reports whether t is a struct that inherits the named method from an embedded field. It recognizes such
+// a method by its compiler-generated wrapper.
 func Promoted(t reflect.Type, method string) bool {
 	if t.Kind() != reflect.Struct || !slices.ContainsFunc(Fields(t), func(f reflect.StructField) bool { return Provides(f, method) }) {
 		return false

@@ -1,5 +1,5 @@
-// Package sockets owns the network connections of a store, so that the store can end them whatever its client does.
-// Closing a socket sends no cancel request, so it never makes a server give up waiting for its standby.
+// Package sockets owns a store's network connections, so that the store can close them no matter what its client
+// does. Closing a socket sends no cancel request, so it never makes a server give up waiting for its standby.
 package sockets
 
 import (
@@ -19,23 +19,23 @@ import (
 // clientCloseTimeout is how long a client may take to close its connections gracefully.
 const clientCloseTimeout = 500 * time.Millisecond
 
-// keepAlive makes the kernel end a socket after 30 s if its peer has vanished.
+// keepAlive makes the kernel drop a connection after 30 seconds if its peer disappears.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// Set contains the open sockets of one store. The zero value is empty. It may be used concurrently.
+// Set tracks one store's open sockets. The zero value is an empty set, and it's safe for concurrent use.
 type Set struct {
-	stallWatcher atomic.Pointer[stallWatcher] // nil: reads and writes may take any time
+	stallWatcher atomic.Pointer[stallWatcher] // nil if reads and writes have no time limit
 	lastReplyAt  atomic.Int64                 // a monotonicTime; see [Set.SilentFor]
 
 	mu                 sync.Mutex
-	clientConnBySocket map[*socket]io.Closer // the open sockets; the value is the client's connection, or nil until a handshake has returned one
+	clientConnBySocket map[*socket]io.Closer // each open socket's client connection, which is nil until the handshake finishes
 	closed             bool
 }
 
 // DialFunc opens a socket.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dial opens a socket within the limit. Its answers may take any time.
+// Dial opens a socket. The time limit applies only to connecting, not to the server's responses.
 func (s *Set) Dial(ctx context.Context, network, address string, limit time.Duration) (net.Conn, error) {
 	c, err := s.dial(ctx, network, address, limit)
 	if err != nil {
@@ -63,9 +63,9 @@ func (s *Set) dial(ctx context.Context, network, address string, limit time.Dura
 	return c, nil
 }
 
-// Handshake runs connect, and closes its sockets if a server is silent for the limit. It then returns a timeout,
-// whatever the client has made of it. Sockets that are dialled after connect has returned, such as those for cancel
-// requests, keep the limit.
+// Handshake runs connect, and closes its sockets if a server doesn't respond within limit. In that case, it
+// returns a timeout regardless of which error the client reports. Sockets dialed after connect returns, such as
+// those for cancel requests, keep the limit.
 func Handshake[Conn io.Closer](s *Set, limit time.Duration, connect func(DialFunc) (Conn, error)) (Conn, error) {
 	var dialled atomic.Pointer[socket]
 	conn, err := connect(func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -99,8 +99,8 @@ func (s *Set) setClientConn(c *socket, owner io.Closer) {
 	}
 }
 
-// Close runs goodbye, which closes the client, and then closes all sockets. If the client waits for a silent server,
-// Close does so after half a second, and returns nil.
+// Close calls goodbye to close the client, and then closes all sockets. If the client is stuck waiting for an
+// unresponsive server, Close closes the sockets after half a second and returns nil.
 func (s *Set) Close(goodbye func() error) (err error) {
 	done := make(chan error, 1)
 	go func() { done <- goodbye() }()
@@ -127,16 +127,16 @@ func (s *Set) openSockets() []*socket {
 	return slices.Collect(maps.Keys(s.clientConnBySocket))
 }
 
-// socket is a connection that notes how long it has been waiting for its server.
+// socket is a connection that tracks how long it has been waiting for its server.
 type socket struct {
 	net.Conn
 
 	set         *Set
 	stallTimer  *time.Timer  // reports a wait; see [Set.Watch]
-	ioTimeout   atomic.Int64 // a duration: how long one read or write may take; 0: no limit
-	ioStartedAt atomic.Int64 // a monotonicTime: when the current read or write began; 0 if there is no such call
-	hasWritten  atomic.Bool  // something was written, so what is read is an answer
-	timedOut    atomic.Bool  // the socket was closed because the server did not answer
+	ioTimeout   atomic.Int64 // a time.Duration that limits each read or write, or 0 for no limit
+	ioStartedAt atomic.Int64 // the monotonicTime when the current read or write began, or 0 if there isn't one
+	hasWritten  atomic.Bool  // set by the first write, after which anything read counts as a response
+	timedOut    atomic.Bool  // set if the socket was closed because the server didn't respond
 }
 
 func (s *Set) newSocket(conn net.Conn) *socket {
@@ -174,19 +174,19 @@ func (c *socket) timedIO(readOrWrite func([]byte) (int, error), b []byte) (int, 
 	return n, c.asTimeoutError(err)
 }
 
-// closeOnTimeout closes the socket because its server has not replied in time.
+// closeOnTimeout closes a socket whose server didn't respond in time.
 func (c *socket) closeOnTimeout() {
 	c.timedOut.Store(true)
 	_ = c.Close()
 }
 
-// IsSilent reports whether conn is a socket that was closed because its server did not answer.
+// IsSilent reports whether conn is a socket that was closed because its server didn't respond.
 func IsSilent(conn net.Conn) bool {
 	c, ok := conn.(*socket)
 	return ok && c.timedOut.Load()
 }
 
-// asTimeoutError replaces an error that closeOnTimeout has caused with a timeout.
+// asTimeoutError turns an error caused by closeOnTimeout into a timeout error.
 func (c *socket) asTimeoutError(err error) error {
 	if err == nil || !c.timedOut.Load() {
 		return err
@@ -207,7 +207,7 @@ func (c *socket) Close() error {
 	return c.Conn.Close()
 }
 
-// SyscallConn implements [syscall.Conn], with which the client of MySQL notices that a server has closed an idle socket.
+// SyscallConn implements [syscall.Conn], which the MySQL client uses to detect that the server closed an idle socket.
 func (c *socket) SyscallConn() (syscall.RawConn, error) {
 	raw, ok := c.Conn.(syscall.Conn)
 	if !ok {

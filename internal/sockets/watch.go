@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Watched are the sockets of a SQL store that was opened by its URL. The store watches all statements on them, also those of the
-// program.
+// Watched holds the sockets of a SQL store that was opened by URL. The store watches every statement sent over
+// them, including the user's own.
 type Watched struct {
 	Sockets *Set
 
-	// AskAfter is how long a socket waits before the server is asked what it is running.
+	// AskAfter is how long a socket waits before the store asks the server which statements are running.
 	AskAfter time.Duration
-	// Timeout is how long a socket waits if the server answers nothing at all.
+	// Timeout is how long a socket waits for a completely unresponsive server.
 	Timeout time.Duration
 }
 
@@ -22,16 +22,16 @@ type stallWatcher struct {
 	report    func(*Wait)
 }
 
-// Watch makes the set call report for each read or write that takes longer than after, in place of the function of an earlier
-// call. Handshakes have their own limit.
+// Watch calls report for each read or write that takes longer than after, replacing any previous watcher.
+// Handshakes have their own limit.
 func (s *Set) Watch(after time.Duration, report func(*Wait)) {
 	s.stallWatcher.Store(&stallWatcher{threshold: after, report: report})
 }
 
-// SilentFor returns how long ago any socket last got an answer.
+// SilentFor returns the time since any socket last received a response.
 func (s *Set) SilentFor() time.Duration { return monotonicNow() - monotonicTime(s.lastReplyAt.Load()) }
 
-// Of returns the socket of a connection that [Handshake] has returned, or nil.
+// Of returns the socket behind a connection from [Handshake], or nil if there isn't one.
 func (s *Set) Of(conn io.Closer) io.Closer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,7 +43,7 @@ func (s *Set) Of(conn io.Closer) io.Closer {
 	return nil
 }
 
-// Wait is a read or a write of a socket that takes long.
+// Wait represents a slow read or write on a socket.
 type Wait struct {
 	socket *socket
 	began  monotonicTime

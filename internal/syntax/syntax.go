@@ -14,8 +14,8 @@ import (
 	"unicode/utf16"
 )
 
-// Text returns the content of a text file in UTF-8, without a byte-order mark. It converts a file
-// that is marked as UTF-16, which Windows PowerShell writes.
+// Text converts a text file's contents to UTF-8 without a byte-order mark. It also accepts files marked as UTF-16,
+// which Windows PowerShell writes.
 func Text(file []byte) []byte {
 	var order binary.ByteOrder
 	switch {
@@ -34,8 +34,8 @@ func Text(file []byte) []byte {
 	return []byte(string(utf16.Decode(units)))
 }
 
-// Word returns the value of a setting that is one of a few words, in the spelling of the guides: in lower case, without
-// surrounding spaces, and with hyphens between its parts.
+// Word normalizes the value of an enumerated setting to the manual's spelling, which is lowercase and hyphenated,
+// with no surrounding spaces. For example, "AT_MOST_ONCE" becomes "at-most-once".
 func Word(text string) string {
 	return strings.Join(strings.Fields(strings.ToLower(strings.ReplaceAll(text, "_", " "))), "-")
 }
@@ -46,8 +46,8 @@ var (
 	ambiguousMonthsPattern = regexp.MustCompile(`^[0-9.]+M$`)
 )
 
-// Duration is like [time.ParseDuration], with the further units d (24 hours) and w (7 days). It accepts spaces
-// around units, and any letter case. It refuses an M that stands alone, which may mean months.
+// Duration extends [time.ParseDuration] with the units d (24 hours) and w (7 days). It ignores case and spaces
+// around units, but rejects a duration such as "3M", where a lone M may mean months.
 func Duration(text string) (time.Duration, error) {
 	compact := spacedUnitPattern.ReplaceAllString(strings.TrimSpace(text), "$1")
 	if ambiguousMonthsPattern.MatchString(compact) {
@@ -73,8 +73,8 @@ func Duration(text string) (time.Duration, error) {
 
 var envVariablePattern = regexp.MustCompile(`^\$(?:\{(\w+)\}|(\w+))$`)
 
-// StoreAddress returns the address for the setting of a store: the value of an environment variable for ${NAME} or $NAME,
-// and otherwise the setting itself. Only a whole setting can be a variable, because a password may contain a dollar sign.
+// StoreAddress expands a store setting of the form ${NAME} or $NAME from the environment, and returns any other
+// setting unchanged. The variable must be the entire setting, because a password may contain a dollar sign.
 func StoreAddress(setting string) (string, error) {
 	match := envVariablePattern.FindStringSubmatch(setting)
 	if match == nil {
@@ -87,7 +87,7 @@ func StoreAddress(setting string) (string, error) {
 	return "", fmt.Errorf("environment variable %s is not set; set it to the store's URL", name)
 }
 
-// CheckVariable returns an error if only a part of the setting of a store looks like a variable.
+// CheckVariable returns an error if only part of a store setting looks like a variable.
 func CheckVariable(setting string) error {
 	if strings.Contains(setting, "${") && !envVariablePattern.MatchString(setting) {
 		return errors.New("an environment variable must be the entire store URL, as in ${DATABASE_URL}; " +
@@ -99,8 +99,8 @@ func CheckVariable(setting string) error {
 // otherRouterWildcardPattern matches the wildcards of other routers: :id, <int:id>, [id] and {id:[0-9]+}.
 var otherRouterWildcardPattern = regexp.MustCompile(`^(?::(\w+).*|<(?:\w+:)?(\w+)>|\[(\w+)\]|\{(\w+):.*\})$`)
 
-// CheckPath returns an error if the path of a route is written for another router than
-// net/http's, which would take it literally. The error has the right spelling.
+// CheckPath returns an error if a route's path uses another router's syntax, which net/http would take literally.
+// The error shows the correct syntax.
 func CheckPath(path string) error {
 	segments := strings.Split(path, "/")
 	for i, segment := range segments {

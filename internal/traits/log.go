@@ -5,11 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// Log is where a driver writes its log lines: to the logger of the first of its operations that has one, and otherwise to the
-// default logger. It may be used concurrently, and may be nil.
+// Log chooses the logger for a driver. It uses the first logger that one of the driver's operations provides, or
+// else the default logger. It's safe for concurrent use, and a nil *Log is valid.
 type Log struct{ logger atomic.Pointer[slog.Logger] }
 
-// Adopt offers the logger of an operation, which may be nil.
+// Adopt starts using an operation's logger, unless l already has one. The logger may be nil.
 func (l *Log) Adopt(logger *slog.Logger) {
 	if l != nil {
 		l.logger.CompareAndSwap(nil, logger)

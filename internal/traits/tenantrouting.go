@@ -18,13 +18,13 @@ import (
 // TenantRouting can't tell why a hook looks, so a tracer counts too. It's safe for concurrent use, and a nil *TenantRouting reports
 // that the client doesn't route.
 type TenantRouting struct {
-	clientPackage          string // the import path of the client
+	clientPackage          string // the client's import path
 	passiveHooksOptionName string // the name of the option that calls [TenantRouting.Fix]
 	log                    *Log
 
 	hooksArePassive     bool
 	sawReply            atomic.Bool
-	firstContextKeyRead atomic.Pointer[string] // the type of the first key that the client has looked for; nil: none
+	firstContextKeyRead atomic.Pointer[string] // the type of the first key that the client looked up, or nil if there was none
 	routingLogged       atomic.Bool
 }
 
@@ -41,7 +41,7 @@ func (r *TenantRouting) Fix() {
 	}
 }
 
-// Observe returns the context to give to the client. Call [TenantRouting.Answered] when the client has answered.
+// Observe returns the context to pass to the client. Call [TenantRouting.Answered] once the client responds.
 func (r *TenantRouting) Observe(ctx context.Context) context.Context {
 	if r == nil || r.hooksArePassive {
 		return ctx
@@ -49,7 +49,7 @@ func (r *TenantRouting) Observe(ctx context.Context) context.Context {
 	return &lookupTrackingContext{ctx, r}
 }
 
-// Answered records that an observed request has passed the hooks of the client.
+// Answered records that an observed request made it through the client's hooks.
 func (r *TenantRouting) Answered() {
 	if r != nil && !r.sawReply.Load() {
 		r.sawReply.Store(true)
@@ -108,7 +108,7 @@ func (r *TenantRouting) isIgnoredContextKey(key any) bool {
 	return slices.Contains(internalPackages, path) || r.clientPackage != "" && strings.HasPrefix(path, r.clientPackage)
 }
 
-// cancelContextKey is the key that package context looks up whenever a context is derived from one that can end.
+// cancelContextKey is the key that package context looks up whenever a context is derived from a cancelable one.
 var cancelContextKey = func() any {
 	parent, cancelParent := context.WithCancel(context.Background())
 	defer cancelParent()

@@ -17,8 +17,8 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// cutTLS returns what the address says about TLS, and the rest of it. If the parameter tls names a configuration that the
-// program has registered with the client, that parameter stays in the address.
+// cutTLS separates the TLS settings from the rest of the address. The tls parameter stays in the address if it
+// names a configuration that the user registered with the client.
 func cutTLS(address string) (tlsurl.Settings, string, error) {
 	security, rest, err := tlsurl.Parse(address)
 	if err == nil {
@@ -36,7 +36,7 @@ func cutTLS(address string) (tlsurl.Settings, string, error) {
 type hostConnector struct {
 	network           string
 	newConnector      func() (driver.Connector, error)
-	plaintextFallback driver.Connector // is tried if TLS fails; nil unless the URL says nothing about TLS
+	plaintextFallback driver.Connector // tried if TLS fails; nil unless the URL leaves TLS unspecified
 }
 
 func newHostConnector(config *mysql.Config, security tlsurl.Settings) (*hostConnector, error) {
@@ -58,18 +58,20 @@ func newHostConnector(config *mysql.Config, security tlsurl.Settings) (*hostConn
 		return h, err
 	}
 
-	// With "preferred", older clients modify the connector when they meet a server without TLS, so each connection gets a new connector.
+	// With "preferred", older clients modify the connector when they reach a server without TLS, so each connection
+	// needs its own connector.
 	h.newConnector = func() (driver.Connector, error) { return mysql.NewConnector(config) }
 	return h, err
 }
 
-// newTLSConnector returns a connector that insists on TLS. Older clients take the settings only by a registered name.
+// newTLSConnector returns a connector that requires TLS. It registers the settings under a name, because older
+// clients accept them no other way.
 func newTLSConnector(config *mysql.Config, security tlsurl.Settings) (driver.Connector, error) {
 	settings, err := security.Config()
 	if err != nil {
 		return nil, err
 	}
-	settings.ServerName, _, _ = net.SplitHostPort(config.Addr) // a socket in the file system has no name
+	settings.ServerName, _, _ = net.SplitHostPort(config.Addr) // a Unix socket has no hostname
 
 	config.TLSConfig = "idem-" + rand.Text()
 	if err := mysql.RegisterTLSConfig(config.TLSConfig, settings); err != nil {
@@ -95,7 +97,7 @@ func (h *hostConnector) connect(ctx context.Context, dial sockets.DialFunc) (dri
 		return conn, err
 	}
 
-	// Old servers offer only versions of TLS that Go refuses.
+	// Old servers offer only TLS versions that Go rejects.
 	if _, answered := errs.As[*mysql.MySQLError](err); answered {
 		return nil, err
 	}
@@ -103,8 +105,9 @@ func (h *hostConnector) connect(ctx context.Context, dial sockets.DialFunc) (dri
 	return h.plaintextFallback.Connect(ctx)
 }
 
-// useContextDialer makes the client call dialFromContext. How the client authenticates depends on whether the network is named "unix",
-// so that name is kept. An older client, which lacks the field DialFunc, therefore opens Unix sockets itself.
+// useContextDialer makes the client call dialFromContext. It leaves the "unix" network name alone, because that
+// name affects how the client authenticates. As a result, an older client without the DialFunc field opens Unix
+// sockets itself.
 func useContextDialer(config *mysql.Config) {
 	if config.Net != "unix" {
 		config.Net = customNetworkName
@@ -121,7 +124,7 @@ const customNetworkName = "idem"
 
 type dialFuncContextKey struct{}
 
-// dialFromContext calls the function that [hostConnector.connect] has put into the context.
+// dialFromContext calls the dial function that [hostConnector.connect] stored in ctx.
 func dialFromContext(ctx context.Context, address string) (net.Conn, error) {
 	dial, ok := ctx.Value(dialFuncContextKey{}).(mysql.DialContextFunc)
 	if !ok {

@@ -36,9 +36,9 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 		return stores.Store{}, err
 	}
 
-	// AskAfter is how long a statement may stall before the store asks the server whether the statement is still running. AskAfter
-	// equals the store's whole timeout, because behind a load balancer that check may reach another server. A caller with a deadline
-	// need not wait so long: the client closes a socket when a context ends.
+	// AskAfter is how long a statement may stall before the store asks the server whether it's still running. Here
+	// it's the store's full timeout, because behind a load balancer, that check may reach a different server. A caller
+	// with a deadline doesn't have to wait that long, since the client closes the socket when a context is done.
 	servers := &sqlpool.Servers{
 		Client:    &mysql.MySQLDriver{},
 		Handshake: sqlpool.HandshakeWait(len(configs), o) + configs[0].Timeout,
@@ -58,7 +58,7 @@ func open(ctx context.Context, u stores.URL, o stores.Options) (stores.Store, er
 }
 
 var (
-	// Package url refuses lists of hosts.
+	// The hosts are extracted first because net/url rejects host lists.
 	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]+)(.*)$`)
 
 	errInvalidURL = errors.New("invalid store URL; use mysql://USER:PASSWORD@HOST:PORT/DATABASE")

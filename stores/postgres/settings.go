@@ -15,11 +15,11 @@ import (
 	"time"
 )
 
-// connParams are the keywords of a connection, and their values.
+// connParams maps connection keywords to their values.
 type connParams map[string]string
 
 var (
-	// Package url refuses hosts that libpq accepts: lists, and percent-encoded folders of sockets.
+	// net/url rejects some hosts that libpq accepts, namely host lists and percent-encoded socket directories.
 	urlHostsPattern = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?)([^/?]*)(.*)$`)
 
 	errInvalidURL = errors.New("invalid store URL; use postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE")
@@ -97,13 +97,14 @@ func (s connParams) splitByHost() (each []connParams, err error) {
 	return each, nil
 }
 
-// connectTimeout returns the limit that the user has set for a handshake, or 0. The client reports an invalid connect_timeout.
+// connectTimeout returns the user's handshake timeout, or 0 if there isn't one. It leaves an invalid
+// connect_timeout for the client to report.
 func (s connParams) connectTimeout() time.Duration {
 	limit, _ := time.ParseDuration(cmp.Or(s["connect_timeout"], os.Getenv("PGCONNECT_TIMEOUT")) + "s")
 	return max(limit, 0)
 }
 
-// behindPooler reports whether the settings ask for statements that are not prepared.
+// behindPooler reports whether the settings turn off prepared statements.
 func (s connParams) behindPooler() bool {
 	mode := s["default_query_exec_mode"]
 	return s["pgbouncer"] == "true" || s["binary_parameters"] == "yes" || mode != "" && mode != "cache_statement"
@@ -123,7 +124,8 @@ func isStricterThanPrefer(value string) bool {
 	return value != "" && value != "prefer" && value != "disable"
 }
 
-// clientTuningPattern matches settings that only tune some client. Other clients would send them to the server, which refuses them.
+// clientTuningPattern matches settings that only tune a particular client. Other clients would forward them to the
+// server, which rejects them.
 var clientTuningPattern = regexp.MustCompile(`^(pool_\w+|keepalives\w*|\w+_cache_capacity|tcp_user_timeout|sslcompression|` +
 	`pgbouncer|binary_parameters|default_query_exec_mode)$`)
 
@@ -149,7 +151,7 @@ func (s connParams) forPgx() connParams {
 		kept["default_query_exec_mode"] = "exec"
 	}
 	if cmp.Or(s["sslmode"], os.Getenv("PGSSLMODE")) == "" && cmp.Or(s["sslrootcert"], os.Getenv("PGSSLROOTCERT")) != "" {
-		kept["sslmode"] = "require" // the default of pgx is prefer, which ignores the CA
+		kept["sslmode"] = "require" // pgx defaults to prefer, which ignores the CA
 	}
 	return kept
 }

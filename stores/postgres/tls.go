@@ -11,19 +11,19 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// clientTLSParameters lists the parameters about TLS that only lib/pq and pgx read. A client that does not know such a parameter
-// sends it to the server, which refuses it.
+// clientTLSParameters lists the TLS parameters that only lib/pq and pgx read. A client that doesn't recognize one
+// forwards it to the server, which rejects it.
 var clientTLSParameters = []string{
 	"sslpassword", "sslsni", "sslinline", "sslnegotiation", "sslcompression", "ssl_min_protocol_version", "ssl_max_protocol_version",
 }
 
-// cutTLS returns the parameters about TLS in the spelling of libpq, and the address without them. The clients negotiate
+// cutTLS removes the TLS parameters from the address and converts them to libpq's spelling. The clients negotiate
 // TLS themselves, because they also read the environment and the user's files.
 func cutTLS(address string) (connParams, string, error) {
 	kept := clientTLSParameters
 	_, query, _ := strings.Cut(address, "?")
 	parameters, _ := url.ParseQuery(query)
-	if strings.HasPrefix(parameters.Get("sslmode"), "pqgo-") { // a configuration that the program has registered with lib/pq
+	if strings.HasPrefix(parameters.Get("sslmode"), "pqgo-") { // a configuration that the user registered with lib/pq
 		kept = append([]string{"sslmode"}, clientTLSParameters...)
 	}
 	t, rest, err := tlsurl.Parse(address, kept...)
@@ -47,19 +47,19 @@ func cutTLS(address string) (connParams, string, error) {
 		return nil, "", errInlineCertificate
 	}
 
-	// lib/pq ignores a file that is missing, and then checks nothing.
+	// If the CA file is missing, lib/pq ignores it and skips verification.
 	if ca := s["sslrootcert"]; ca != "" && ca != tlsurl.SystemCA {
 		_, err = tlsurl.Read("CA certificate", ca)
 	}
 	return s, rest, err
 }
 
-// errInlineCertificate refuses PEM data in a parameter without sslinline=true. The clients would take the data for the name
-// of a file, and print it or ignore it.
+// errInlineCertificate rejects PEM data in a parameter unless sslinline=true is set. The clients would mistake the
+// data for a file name, and either print or ignore it.
 var errInlineCertificate = errors.New("a TLS parameter contains a certificate or key instead of a file name; " +
 	"use file names, or add sslinline=true and inline all of sslcert, sslkey, and sslrootcert")
 
-// pathIfContainsPrivateKey returns the file of a certificate if the file also contains the private key, and otherwise "".
+// pathIfContainsPrivateKey returns the certificate's path if that file also contains the private key, or "" if it doesn't.
 func pathIfContainsPrivateKey(certificate string) string {
 	if content, err := tlsurl.Read("client certificate", certificate); err == nil && bytes.Contains(content, []byte("PRIVATE KEY-----")) {
 		return certificate

@@ -15,10 +15,10 @@ import (
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 
-// dialer opens the connections to servers and sentinels. rueidis limits the time for their replies.
+// dialer connects to servers and sentinels. It leaves response timeouts to rueidis.
 type dialer struct {
 	network     string
-	timeout     time.Duration // for the socket, and again for TLS
+	timeout     time.Duration // applies separately to dialing and to the TLS handshake
 	tlsSettings tlsurl.Settings
 	hosts       []string // the hosts that the URL names
 	sockets     sockets.Set
@@ -64,8 +64,9 @@ func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls
 	return encrypted, nil
 }
 
-// tlsConfigFor returns the settings for a server. Clusters and sentinels often name servers by their IP addresses, while the
-// certificates have a host name from the URL. So a certificate for the address or for any host of the URL is accepted.
+// tlsConfigFor returns TLS settings that accept a certificate for either the server's address or any host in the
+// URL. Clusters and sentinels often identify servers by IP address, while the certificates carry a hostname from
+// the URL.
 func (d *dialer) tlsConfigFor(address string) (*tls.Config, error) {
 	host, _, _ := net.SplitHostPort(address)
 	config, err := d.tlsSettings.Config(append([]string{host}, d.hosts...)...)

@@ -77,7 +77,7 @@ func open(_ context.Context, u stores.URL, o stores.Options) (stores.Store, erro
 	return stores.Store{Driver: store, Close: closeAll}, nil
 }
 
-// multiHostURL finds the hosts after the first one, which package url refuses.
+// multiHostURL extracts any hosts after the first, because net/url rejects them.
 var multiHostURL = regexp.MustCompile(`(?s)^(\w+://(?:[^/?]*@)?[^/?,@]*),([^/?@]*)([/?].*)?$`)
 
 func parseClientOptions(address string) (rueidis.ClientOption, error) {
@@ -118,8 +118,9 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	return options, err
 }
 
-// connectWithAuthFallback connects to the server. A single word before the @ is a password for redis-cli, but a user for the Go
-// clients. connectWithAuthFallback tries it as a password first, and as a user if the server refuses that.
+// connectWithAuthFallback handles URLs with a single word before the @, which redis-cli reads as a password but
+// the Go clients read as a user name. It tries the word as a password first, and then as a user name if the server
+// rejects it.
 func connectWithAuthFallback(options rueidis.ClientOption) (rueidis.Client, error) {
 	if options.Username != "" && options.Password == "" {
 		asPassword := options
@@ -131,7 +132,7 @@ func connectWithAuthFallback(options rueidis.ClientOption) (rueidis.Client, erro
 	return connect(options)
 }
 
-// connect returns a client for a cluster, or for a single server if the server refuses the command CLUSTER.
+// connect returns a cluster client, falling back to a single-server client if the server rejects the CLUSTER command.
 func connect(options rueidis.ClientOption) (rueidis.Client, error) {
 	client, err := rueidis.NewClient(options)
 	if isErrorReply(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {

@@ -2,7 +2,7 @@ package idemkafka
 
 import "time"
 
-// The shortest and the longest backoff before a record is handled again.
+// These are the minimum and maximum backoff before a record is retried.
 //
 // Deprecated: use idemqueue.Pause.
 const (

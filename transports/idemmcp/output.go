@@ -12,7 +12,7 @@ import (
 // outputSchema validates a stored output as the SDK does before it sends an output. The zero value accepts every output.
 type outputSchema struct{ resolved *jsonschema.Resolved }
 
-// outputSchemaOf returns the schema of the tool's output. It ignores errors, because the SDK panics if a schema is invalid.
+// outputSchemaOf returns the tool's output schema. It ignores errors, because the SDK panics if a schema is invalid.
 func outputSchemaOf(tool *mcp.Tool) outputSchema {
 	if tool.OutputSchema == nil {
 		return outputSchema{}
@@ -25,8 +25,8 @@ func outputSchemaOf(tool *mcp.Tool) outputSchema {
 	return outputSchema{resolved}
 }
 
-// check returns an error if the output does not fit the schema. Like the SDK, it takes null for an empty object, and fills in
-// defaults. It changes only a copy, so a replay has the stored bytes.
+// check returns an error if the output doesn't match the schema. Like the SDK, it treats null as an empty object
+// and fills in defaults. It works on a copy, so a replay still returns the stored bytes.
 func (s outputSchema) check(output json.RawMessage) error {
 	if s.resolved == nil || output == nil {
 		return nil
@@ -61,7 +61,7 @@ func withExactNumbers(value any) any {
 		if n, err := strconv.ParseUint(v.String(), 10, 64); err == nil {
 			return n
 		}
-		f, _ := v.Float64() // after an error, f is an infinity
+		f, _ := v.Float64() // on error, f is infinite
 		return f
 	case map[string]any:
 		for name, member := range v {

@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// The answers in this file tell a model what has happened, and what to do.
+// The responses in this file tell a model what happened and what to do next.
 
 func (p *protectedTool) keyMissingAnswer() answer {
 	return errorAnswer("key_missing", fmt.Sprintf("This call did nothing because the %s argument is missing. %s", p.keyArgument, p.keyDescription))
@@ -28,7 +28,7 @@ func forbiddenAnswer() answer {
 	return errorAnswer("forbidden", "This call did nothing because the server could not identify the caller.")
 }
 
-// answerForError explains to the model why a call got neither the handler's answer nor a stored one.
+// answerForError explains to the model why a call received neither the handler's response nor a stored one.
 func (p *protectedTool) answerForError(ctx context.Context, key string, err error) answer {
 	e, ok := errs.As[*idem.Error](err)
 	if !ok {
@@ -48,15 +48,14 @@ func (p *protectedTool) answerForError(ctx context.Context, key string, err erro
 	return p.unfinishedAnswer(ctx, key, e)
 }
 
-// cannotReplayAnswer returns the answer for a call that was carried out before, and whose answer cannot be replayed.
+// cannotReplayAnswer tells the model that the call already ran, but its response can't be replayed.
 func (p *protectedTool) cannotReplayAnswer(ctx context.Context, key, code string, err error) answer {
 	p.logger.WarnContext(ctx, "idemmcp: stored result is unavailable", "tool", p.name, "key", key, "error", err)
 	return errorAnswer(code, "This request already ran, but its result is no longer available. Do not send it again. "+
 		p.statusAdvice("if you need to know how it ended"))
 }
 
-// unfinishedAnswer returns the answer for a call that has no outcome yet. It is also used if the
-// handler made another call that has no outcome yet.
+// unfinishedAnswer builds the response for a call that has no outcome yet, or whose handler made a nested call that has none.
 func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *idem.Error) answer {
 	switch {
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
@@ -77,8 +76,8 @@ func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *ide
 	return p.serverFaultAnswer(ctx, key, e)
 }
 
-// hideInternalError replaces the answer if the handler failed with an error of package idem, which
-// came from a call inside the handler. The client must not see the text of that error.
+// hideInternalError replaces the response if the handler failed with an idem error from a nested call, because the
+// client must not see that error's message.
 func (p *protectedTool) hideInternalError(ctx context.Context, key string, a answer) answer {
 	if e, nested := errs.As[*idem.Error](a.failure); nested {
 		a.Result, a.Error = p.unfinishedAnswer(ctx, key, e).Result, nil
@@ -86,14 +85,14 @@ func (p *protectedTool) hideInternalError(ctx context.Context, key string, a ans
 	return a
 }
 
-// serverFaultAnswer returns the answer for a call that failed because of a mistake in the server.
+// serverFaultAnswer builds the response for a call that failed because of a mistake on the server.
 func (p *protectedTool) serverFaultAnswer(ctx context.Context, key string, err error) answer {
 	p.logger.ErrorContext(ctx, "idemmcp: call failed with an internal error", "tool", p.name, "key", key, "error", err)
 	return errorAnswer("misconfigured", "The request failed because of an internal server error. "+
 		"It may have taken effect, and calling again will not help.")
 }
 
-// replayAnswer returns the stored answer, with the mark of a replay.
+// replayAnswer decodes the stored response and marks it as a replay.
 func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []byte) (a answer) {
 	if err := json.Unmarshal(stored, &a); err != nil || a.Result == nil && a.Error == nil {
 		return p.answerForError(ctx, key, &idem.Error{Reason: idem.ErrUnreadable, Err: err})
@@ -110,7 +109,7 @@ func (p *protectedTool) replayAnswer(ctx context.Context, key string, stored []b
 	return a
 }
 
-// statusAdvice tells the model how to find out what has happened.
+// statusAdvice tells the model how to find out what happened.
 func (p *protectedTool) statusAdvice(when string) string {
 	if p.statusTool == "" {
 		return "Find out what happened " + when + "."

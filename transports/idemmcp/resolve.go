@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/outcome"
 )
 
-// adaptOutcome is the [idem.OutcomeAdapter] of a tool whose output has the type Out.
+// adaptOutcome is the [idem.OutcomeAdapter] for a tool with output type Out.
 func adaptOutcome[Out any](value any, failure error) (any, error) {
 	var out Out
 	if failure != nil {

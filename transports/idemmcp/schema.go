@@ -15,13 +15,12 @@ import (
 // schemaTypeObject is the type of an object in JSON Schema.
 const schemaTypeObject = "object"
 
-// keyDescription tells a model how to use a key. It contains no example, because models copy
-// examples. It does not ask for a UUID, because models make up the same UUIDs again.
+// keyDescription tells a model how to use a key. It gives no example because models copy examples, and it doesn't
+// ask for a UUID because models keep making up the same ones.
 const keyDescription = "Always send this. For each new request, make up a new key from the request's purpose and ten random letters and digits. " +
 	"To retry a request, for example after a timeout, send the same key and the same arguments so that it runs only once."
 
-// toolWithKeyArgument returns the tool as clients see it, and the description of the argument that contains
-// the key.
+// toolWithKeyArgument returns the tool as clients see it, along with the key argument's description.
 func toolWithKeyArgument[In, Out any](tool *mcp.Tool, c config) (listed *mcp.Tool, ofKey string, err error) {
 	copied := *tool
 	listed = &copied
@@ -101,14 +100,14 @@ func (c *config) addKeyArgument(input *jsonschema.Schema) (key *jsonschema.Schem
 	return key, nil
 }
 
-// hasArgument reports whether the input has an argument with the name, or the name is a path into an argument.
+// hasArgument reports whether name is one of the input's arguments or a path into one.
 func hasArgument(input *jsonschema.Schema, name string) bool {
 	first, rest, _ := strings.Cut(name, ".")
 	return input.Properties[name] != nil || input.Properties[first] != nil && mayHaveMember(input.Properties[first], rest)
 }
 
-// mayHaveMember reports whether a value of the schema can have a member at the path. If the schema does not list the members
-// of an object, as for a map, any name is accepted.
+// mayHaveMember reports whether the schema allows a member at path. It accepts any name if the schema doesn't list
+// an object's members, as with a map.
 func mayHaveMember(s *jsonschema.Schema, path string) bool {
 	name, rest, deeper := strings.Cut(path, ".")
 	isTyped := s.Type != "" || s.Types != nil

@@ -42,7 +42,7 @@ func Settle(m jetstream.Msg, d idemqueue.Decision) error {
 		return m.Term() // servers before 2.10.4 ignore TermWithReason
 	case idemqueue.Retry:
 	}
-	if d.Delay == 0 { // without a delay, the server would deliver the message again at once, up to MaxDeliver times
+	if d.Delay == 0 { // without a delay, the server would redeliver the message immediately, up to MaxDeliver times
 		deliveries := uint64(1)
 		if meta, err := m.Metadata(); err == nil {
 			deliveries = meta.NumDelivered

@@ -15,7 +15,7 @@ import (
 type deferredAckMessage struct {
 	jetstream.Msg
 
-	nakDelay   atomic.Pointer[time.Duration] // nil: the handler has not asked for another delivery
+	nakDelay   atomic.Pointer[time.Duration] // nil unless the handler requested redelivery
 	terminated atomic.Bool
 }
 

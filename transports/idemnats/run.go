@@ -75,8 +75,7 @@ type workerPool struct {
 	existenceCheckMu sync.Mutex
 }
 
-// runWorker handles one message after the other until fetchCtx ends. The handlers run
-// with ctx.
+// runWorker handles messages one at a time until fetchCtx is done. The handlers run with ctx.
 func (r *workerPool) runWorker(ctx, fetchCtx context.Context) error {
 	// Do not prefetch: the server would redeliver messages that wait too long in the client's
 	// buffer.
@@ -103,7 +102,7 @@ func (r *workerPool) runWorker(ctx, fetchCtx context.Context) error {
 	return nil
 }
 
-// process handles a message, and tells the server the decision.
+// process handles a message and sends the decision to the server.
 func (r *workerPool) process(ctx context.Context, m jetstream.Msg) error {
 	return handleAndSettle(ctx, m, func(ctx context.Context, given jetstream.Msg) idemqueue.Decision {
 		release := keepInProgress(m, shortestAckWait(r.config)/3)
@@ -136,8 +135,8 @@ func handleAndSettle(ctx context.Context, m jetstream.Msg, handle func(context.C
 	return nil
 }
 
-// checkConsumerExists is called when a request for messages has had no response. It returns an error if the consumer no
-// longer exists: the server reports a deletion only to workers that wait at that moment.
+// checkConsumerExists is called when a pull request receives no response. It returns an error if the consumer was
+// deleted, which the server reports only to workers that are waiting at that moment.
 func (r *workerPool) checkConsumerExists(ctx context.Context) error {
 	if !r.existenceCheckMu.TryLock() { // another worker is checking
 		return nil
@@ -179,8 +178,7 @@ func keepInProgress(m jetstream.Msg, every time.Duration) (release func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// shortestAckWait returns the shortest time after which the server delivers an unacknowledged message
-// again.
+// shortestAckWait returns the minimum time before the server redelivers an unacknowledged message.
 func shortestAckWait(config jetstream.ConsumerConfig) time.Duration {
 	shortest := config.AckWait
 	for _, wait := range config.BackOff {

@@ -35,14 +35,14 @@ func decide(ctx context.Context, op *idem.Operation, g idem.Guarantee, info idem
 	return Decision{Action: Retry, Delay: retryDelay(err), Err: err}
 }
 
-// wouldFailAgain reports whether the handler has said that its failure is permanent, or will keep failing
-// until somebody corrects the program. [idem.ErrUnreadable] does not count, because another running
-// version of the program may be able to read the stored outcome.
+// wouldFailAgain reports whether the handler marked its failure as permanent, or will keep failing until someone
+// fixes a bug. [idem.ErrUnreadable] doesn't count, because another running version of the program may be able to
+// read the stored outcome.
 func wouldFailAgain(op *idem.Operation, err error) bool {
 	switch op.Classify(err) {
 	case idem.KindBug:
 		return !errors.Is(err, idem.ErrUnreadable)
-	case idem.KindDomain: // also the kind of every unrecognised error
+	case idem.KindDomain: // unrecognized errors have this kind too
 		return failure.Marked(err) == idem.KindDomain
 	default:
 		return false
@@ -54,8 +54,8 @@ func isReplayed(err error) bool {
 	return ok
 }
 
-// retryDelay returns when to deliver a message again, or 0 if err does not say. err may come from the
-// call itself or from a call that the handler made.
+// retryDelay returns how long to wait before redelivering a message, or 0 if err doesn't indicate a delay. err may
+// come from the call itself or from a nested call.
 func retryDelay(err error) time.Duration {
 	e, ok := errs.As[*idem.Error](err)
 	switch {

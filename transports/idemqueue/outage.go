@@ -24,9 +24,9 @@ const (
 	maxBackoff   = 5 * time.Second
 )
 
-// retryDuringOutage calls try until try returns nil or ctx ends. try returns the result of
-// [errorIfRetryInPlace], which is not nil while the store or the key is unavailable. The consumer keeps the message in the
-// meantime, because brokers drop a message that was delivered too often.
+// retryDuringOutage calls try until it returns nil or ctx is done. try returns the result of
+// [errorIfRetryInPlace], which is non-nil while the store or key is unavailable. The consumer holds the message in
+// the meantime, because brokers drop messages after too many deliveries.
 func retryDuringOutage(ctx context.Context, logger *slog.Logger, try func() (outage error)) {
 	warned := false
 	for n := 1; ; n++ {
@@ -68,8 +68,9 @@ func errorIfRetryInPlace[M any](ctx context.Context, message M, info idem.Info, 
 	return nil
 }
 
-// isTxAbortedByHandler reports whether a transaction has failed after its handler ran, and not because of a conflict or a
-// lost connection. That happens each time if the handler ignores an error, so the broker has to count the delivery.
+// isTxAbortedByHandler reports whether a transaction failed after its handler ran, for a reason other than a
+// conflict or a lost connection. If the handler ignores an error, that happens on every attempt, so the broker has
+// to count the delivery.
 func isTxAbortedByHandler(info idem.Info, err error) bool {
 	afterRun := info.Guarantee == idem.ExactlyOnce && info.Attempt > 0 && !info.Ran
 	return afterRun && errors.Is(err, idem.ErrStore) && !isAny(err, driver.ErrConflict, driver.ErrBusy, driver.ErrUnknown)

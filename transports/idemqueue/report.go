@@ -20,7 +20,7 @@ type reporter struct {
 	name string
 
 	mu          sync.Mutex
-	failingKeys map[string]bool // the keys of messages whose last delivery has failed
+	failingKeys map[string]bool // the keys of messages whose last delivery failed
 }
 
 // report sends the notice for the decision d, if there is one.
@@ -49,7 +49,7 @@ func (r *reporter) report(ctx context.Context, info idem.Info, d Decision) {
 	handler.Notify(ctx, r.op, kind, r.name, info, reason)
 }
 
-// isRetryDueToFailure reports whether a message is delivered again because something has failed, and not because it has to wait.
+// isRetryDueToFailure reports whether a message is being redelivered because of a failure, rather than because it has to wait.
 func isRetryDueToFailure(message delivery.Message, info idem.Info, err error) bool {
 	if info.Ran {
 		return message.Postponed == nil || !message.Postponed(err)
@@ -57,8 +57,8 @@ func isRetryDueToFailure(message delivery.Message, info idem.Info, err error) bo
 	return !isAny(err, idem.ErrInProgress, idem.ErrOutcomeUnknown, context.Canceled)
 }
 
-// recordFailure records a failure, and reports whether the message has failed before. The store does not always know that:
-// under ExactlyOnce, a failure leaves no record.
+// recordFailure records a failure and reports whether the message failed before. The store can't always tell,
+// because a failure under ExactlyOnce leaves no record.
 func (r *reporter) recordFailure(info idem.Info) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// FirstFormatKey returns the key of the message without the name of its handler, as records of the
-// first format have it. It undoes the [idem.JoinKey] of [delivery.key].
+// FirstFormatKey returns the message's key as the first format stored it, without the handler's name. It reverses
+// the [idem.JoinKey] call in [delivery.key].
 func (d delivery) FirstFormatKey(joined string) string {
 	part := strings.TrimPrefix(joined, idem.JoinKey(message.HandlerNameFromCtx(d.Context())))
 	_, key, _ := strings.Cut(part, ":")

@@ -86,7 +86,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 				return r.messagesToPublish(out), nil
 			case d.Action == idemqueue.DeadLetter && !r.rejected(d.Err):
 				return r.messagesAfterFailure(), &deadLetterError{d.Err}
-			case errors.Is(d.Err, errNacked): // after a Nack, an error would make other middlewares retry or dead-letter the message too
+			case errors.Is(d.Err, errNacked): // after a Nack, an error would make other middleware retry or dead-letter the message too
 				return r.messagesAfterFailure(), nil
 			}
 			return r.messagesAfterFailure(), d.Err
@@ -94,7 +94,7 @@ func Middleware(op *idem.Operation, key idem.KeyFunc[*message.Message], opts ...
 	}, nil
 }
 
-// key returns the key of the message, joined with the name of its handler.
+// key joins the handler's name with the message's key.
 func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	name := message.HandlerNameFromCtx(d.Context())
 	if name == "" {
@@ -108,7 +108,7 @@ func (d delivery) key(of idem.KeyFunc[*message.Message]) (string, error) {
 	return idem.JoinKey(name, key), nil
 }
 
-// toStoredMessages returns what is stored of the messages that a handler has returned.
+// toStoredMessages converts the messages that a handler returned to their stored form.
 func toStoredMessages(msgs []*message.Message) []produced {
 	out := make([]produced, 0, len(msgs))
 	for _, m := range msgs {
@@ -117,7 +117,7 @@ func toStoredMessages(msgs []*message.Message) []produced {
 	return out
 }
 
-// fromStoredMessages turns stored messages into messages with the context ctx.
+// fromStoredMessages rebuilds stored messages, setting their context to ctx.
 func fromStoredMessages(ctx context.Context, out []produced) []*message.Message {
 	msgs := make([]*message.Message, 0, len(out))
 	for _, p := range out {
@@ -131,12 +131,12 @@ func fromStoredMessages(ctx context.Context, out []produced) []*message.Message 
 	return msgs
 }
 
-// deadLetterError is the error of a message for which another delivery does not help.
+// deadLetterError marks a failure that redelivery wouldn't fix.
 type deadLetterError struct{ error }
 
 func (e *deadLetterError) Unwrap() error { return e.error }
 
-// Cause is Unwrap for github.com/pkg/errors, which Watermill's middlewares use.
+// Cause is the equivalent of Unwrap for github.com/pkg/errors, which Watermill's middleware uses.
 func (e *deadLetterError) Cause() error { return e.error }
 
 // IsDeadLetter reports whether err means that redelivering the message would not help. Use it with

@@ -22,10 +22,10 @@ type handlerRun struct {
 	returned          []*message.Message
 	stored            []produced // the stored form of returned
 	nacked            bool
-	ackedDespiteError bool // the handler has failed, and has acknowledged the message nevertheless
+	ackedDespiteError bool // the handler failed, but acknowledged the message anyway
 }
 
-// handle calls the handler with the context of the run. It returns an error if the handler called Nack.
+// handle calls the handler with the run's context. It returns an error if the handler called Nack.
 func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	m := r.consumed
 	if r.transactional { // an Ack before a commit that fails would lose the message
@@ -50,9 +50,9 @@ func (r *handlerRun) handle(ctx context.Context) (_ []produced, err error) {
 	return r.stored, nil
 }
 
-// restoreContexts removes the attempt, the transaction and the cancellation of the run from the contexts of all messages.
-// The contexts keep the values that the handler has added, which publishers and earlier middlewares use for tracing. given
-// is the message that the handler got.
+// restoreContexts detaches every message's context from the run's attempt, transaction, and cancellation. It keeps
+// any values that the handler added, because publishers and earlier middleware use them for tracing. given is the
+// message that the handler received.
 func (r *handlerRun) restoreContexts(given *message.Message, lent *lend.Context) {
 	given.SetContext(lent.Outlive(given.Context()))
 	r.consumed.SetContext(given.Context())
@@ -63,10 +63,10 @@ func (r *handlerRun) restoreContexts(given *message.Message, lent *lend.Context)
 	}
 }
 
-// rejected reports whether the handler has dropped the message.
+// rejected reports whether the handler dropped the message.
 func (r *handlerRun) rejected(error) bool { return r.ackedDespiteError }
 
-// forwardAckOrNack passes on the acknowledgements that the router would not send itself.
+// forwardAckOrNack forwards any acknowledgment that the router wouldn't send itself.
 func (r *handlerRun) forwardAckOrNack() {
 	switch {
 	case r.nacked:
@@ -76,8 +76,7 @@ func (r *handlerRun) forwardAckOrNack() {
 	}
 }
 
-// messagesToPublish returns the messages for the result out: the handler's own if out is the result of this run, and otherwise
-// copies of the stored ones.
+// messagesToPublish returns the handler's own messages if out came from this run, or else copies of the stored ones.
 func (r *handlerRun) messagesToPublish(out []produced) []*message.Message {
 	switch {
 	case len(out) == 0:
@@ -88,7 +87,7 @@ func (r *handlerRun) messagesToPublish(out []produced) []*message.Message {
 	return fromStoredMessages(r.originalCtx, out)
 }
 
-// messagesAfterFailure returns the messages that the handler has returned together with an error, or after a Nack.
+// messagesAfterFailure returns any messages that the handler returned along with an error or after a Nack.
 func (r *handlerRun) messagesAfterFailure() []*message.Message {
 	if r.transactional { // the effects that the messages report were rolled back
 		return nil

@@ -31,12 +31,12 @@ type Servers struct {
 	// Insist makes Connect fail if no host is suitable. Otherwise Connect falls back to a host that responds.
 	Insist bool
 
-	// AskAfter is how long a socket may wait for a reply before the store asks the server what it is running; see [sockets.Watched].
-	// If the timeout of the store is shorter, that timeout is used instead.
+	// AskAfter is how long a socket may wait for a reply before the store asks the server which statements are running
+	// (see [sockets.Watched]). It's capped at the store's timeout.
 	AskAfter time.Duration
 
 	sockets          sockets.Set
-	lastSuitableHost atomic.Int64 // the index of the host that was suitable last
+	lastSuitableHost atomic.Int64 // the index of the most recent suitable host
 }
 
 // HandshakeWait returns the default of [Servers.Handshake]. It is shorter if there is another host to try.
@@ -57,7 +57,7 @@ func (s *Servers) Open(ctx context.Context, source Source, o stores.Options) (st
 	source.connector = longHandshakeTimeoutConnector{s}
 	source.watchedSockets = sockets.Watched{Sockets: &s.sockets, AskAfter: min(s.AskAfter, o.Timeout), Timeout: o.Timeout}
 
-	// A migration may take long, so first find out whether a server responds at all.
+	// A migration may take a long time, so first check that a server responds at all.
 	if err := source.Greet(ctx, GreetWait+time.Duration(len(s.Hosts))*s.Handshake); err != nil {
 		return stores.Store{}, errors.Join(err, source.Close(func() error { return nil }))
 	}
@@ -83,8 +83,8 @@ func (p longHandshakeTimeoutConnector) Connect(ctx context.Context) (driver.Conn
 
 var errWrongServerRole = errors.New("the server's role does not match target_session_attrs")
 
-// connect returns a connection to a suitable host. It begins with the host that was suitable last, so that a host that
-// hangs delays only the first connection after a failover.
+// connect opens a connection to a suitable host. It tries the most recent suitable host first, so that a hung host
+// delays only the first connection after a failover.
 func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn, error) {
 	var failures []error
 	var fallback *Host
@@ -107,7 +107,7 @@ func (s *Servers) connect(ctx context.Context, limit time.Duration) (driver.Conn
 			fallback = host
 		}
 		if ctx.Err() != nil {
-			// Begin with the next host next time. Otherwise callers with short deadlines would all spend them on this host.
+			// Start with the following host next time, or callers with short deadlines would all time out on this one.
 			s.lastSuitableHost.CompareAndSwap(int64(first), int64((index+1)%len(s.Hosts)))
 			return nil, errors.Join(failures...)
 		}
@@ -133,7 +133,7 @@ func (s *Servers) connectTo(ctx context.Context, host *Host, limit time.Duration
 	})
 }
 
-// checkRole returns errWrongServerRole unless the query suitable is empty or returns 1.
+// checkRole runs the given query, if any, and returns errWrongServerRole unless the result is 1.
 func checkRole(ctx context.Context, conn driver.Conn, suitable string) error {
 	if suitable == "" {
 		return nil
@@ -142,7 +142,7 @@ func checkRole(ctx context.Context, conn driver.Conn, suitable string) error {
 	if !ok {
 		return errors.ErrUnsupported
 	}
-	rows, err := queryer.QueryContext(context.WithoutCancel(ctx), suitable, nil) // the limit of the handshake applies
+	rows, err := queryer.QueryContext(context.WithoutCancel(ctx), suitable, nil) // the handshake's time limit still applies
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Package sqlpool opens a SQL store on pools of a bounded size.
+// Package sqlpool opens a SQL store with size-limited connection pools.
 package sqlpool
 
 import (
@@ -18,8 +18,8 @@ import (
 // One in secondPoolDivisor connections is kept for [idemsql.WithSecondPool], so that busy functions cannot delay renewals.
 const secondPoolDivisor = 8
 
-// A connection is replaced when it has reached one of these ages, so that the pools follow a change in the DNS or behind
-// a proxy. A connection that is in use is never closed.
+// Connections are replaced once they reach either of these limits, so that the pools pick up changes in DNS or
+// behind a proxy. A connection is never closed while it's in use.
 const (
 	maxIdleTime = time.Minute
 	maxLifetime = 5 * time.Minute
@@ -28,17 +28,17 @@ const (
 // Source describes a database.
 type Source struct {
 	NewPool    func() (*sql.DB, error)
-	Table      string // empty: the default
+	Table      string // empty for the default table
 	Unprepared bool
 
-	// Close calls closePools, and limits how long that takes. nil: no limit.
+	// Close calls closePools with a time limit. If Close is nil, there's no limit.
 	Close func(closePools func() error) error
 
-	connector      driver.Connector // opens connections that no pool counts; nil: the client dials its own sockets
+	connector      driver.Connector // opens connections outside the pools; nil if the client dials its own sockets
 	watchedSockets sockets.Watched
 }
 
-// GreetWait is the usual limit of [Source.Greet].
+// GreetWait is the usual timeout for [Source.Greet].
 const GreetWait = 10 * time.Second
 
 // Greet pings the server, and returns an error unless it responds within wait. A server that speaks another protocol may
@@ -99,7 +99,7 @@ func (s Source) Open(ctx context.Context, o stores.Options) (_ stores.Store, err
 		return stores.Store{}, err
 	}
 
-	if !store.Capabilities().SingleWriter { // SQLite deletes a database in memory with its last connection
+	if !store.Capabilities().SingleWriter { // SQLite deletes an in-memory database when its last connection closes
 		first.SetConnMaxIdleTime(maxIdleTime)
 		for _, db := range pools {
 			db.SetConnMaxLifetime(maxLifetime)
@@ -142,8 +142,8 @@ func (s Source) storeOptions(o stores.Options) []idemsql.Option {
 	return opts
 }
 
-// tableOptionWithDialer is the option for the table. It also passes the connector and the sockets to the store, for which
-// package idemsql has no exported option.
+// tableOptionWithDialer wraps the table option so that it also carries the connector and sockets to the store,
+// since package idemsql has no exported option for them.
 type tableOptionWithDialer struct {
 	idemsql.Option
 

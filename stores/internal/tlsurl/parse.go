@@ -10,8 +10,9 @@ import (
 	"strings"
 )
 
-// Parse returns what a URL says about TLS, and the URL without those parameters. Parameters that are listed in
-// forClient stay in the URL, because the client of the store understands them. Errors contain no value of a parameter.
+// Parse extracts a URL's TLS settings, and returns the URL without those parameters. Parameters listed in
+// forClient stay in the URL, because the store's client understands them. Errors never include a parameter's
+// value.
 func Parse(address string, forClient ...string) (s Settings, rest string, err error) {
 	base, query, hasQuery := strings.Cut(address, "?")
 	if !hasQuery {
@@ -19,7 +20,7 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 	}
 
 	var kept []string
-	values := map[string]string{} // if a name is repeated, its last value counts
+	values := map[string]string{} // if a name is repeated, its last value wins
 	for pair := range strings.SplitSeq(query, "&") {
 		name, value, _ := strings.Cut(pair, "=")
 		name = strings.TrimSpace(unescape(name))
@@ -45,8 +46,8 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 
 const tlsParameterAdvice = "set sslmode to verify-full, verify-ca, require, or disable, and specify files with sslrootcert, sslcert, and sslkey"
 
-// tlsParameterPattern matches the names of parameters that seem to be about TLS, and so must not be ignored. A name with a
-// dot is a setting of the application.
+// tlsParameterPattern matches parameter names that look related to TLS and therefore must not be ignored. A dotted
+// name is an application setting, unless it starts with "ssl." or "tls.".
 var tlsParameterPattern = regexp.MustCompile(`(?i)^[^.]*(ssl|tls|certs?($|[_-]|file|path)|certificate|insecure|truststore|keystore)[^.]*$|` +
 	`^(ssl|tls)\.|^(ca|ca[_-]?(file|path)|sni|encrypt|secure|verify)$`)
 
@@ -57,18 +58,19 @@ func unescape(text string) string {
 	return text
 }
 
-// foldCaseAndSeparators returns a name or a value in lower case and without separators, so that ssl-mode, ssl_mode and sslMode are
-// equal.
+// foldCaseAndSeparators lowercases a name or value and strips its separators, so that ssl-mode, ssl_mode, and
+// sslMode are equal.
 func foldCaseAndSeparators(word string) string {
 	return strings.ToLower(separatorRemover.Replace(word))
 }
 
 var separatorRemover = strings.NewReplacer("-", "", "_", "")
 
-// parameterParser applies the value of a parameter. It returns false if it does not understand the value.
+// parameterParser applies a parameter's value to s, and reports whether it understood the value.
 type parameterParser func(s *Settings, value string) bool
 
-// parsersByName has the spellings of libpq, MySQL's clients, JDBC, Prisma, Node.js, redis-py, the Go clients and MongoDB.
+// parsersByName covers the spellings used by libpq, MySQL's clients, JDBC, Prisma, Node.js, redis-py, the Go
+// clients, and MongoDB.
 var parsersByName = expandAliases(map[string]parameterParser{
 	"ssl tls usessl usetls": parseSSLParameter,
 	"sslmode tlsmode":       parseSSLMode,
@@ -100,8 +102,8 @@ func expandAliases(lists map[string]parameterParser) map[string]parameterParser 
 	return all
 }
 
-// partialSettings is what the value of one parameter adds to [Settings]. A value that demands a certificate check also
-// demands TLS; a value that waives the check does not.
+// partialSettings is one parameter's contribution to [Settings]. Requiring a certificate check implies TLS, but
+// skipping the check doesn't.
 type partialSettings struct {
 	use               Use
 	check             Check
@@ -128,7 +130,7 @@ var (
 		"required": {use: Required}, "certrequired": {use: Required},
 	}
 
-	// A parameter without a value is switched on.
+	// A parameter without a value counts as true.
 	boolValues = map[string]bool{
 		"": true, "true": true, "t": true, "1": true, "yes": true, "on": true,
 		"false": false, "f": false, "0": false, "no": false, "off": false,

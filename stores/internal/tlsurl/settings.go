@@ -1,5 +1,5 @@
-// Package tlsurl turns the parameters of a URL into TLS settings. It understands the same spellings for every kind of
-// store, and refuses a parameter about TLS that it does not understand.
+// Package tlsurl converts a URL's parameters to TLS settings. It accepts the same spellings for every kind of
+// store, and rejects any TLS parameter that it doesn't understand.
 package tlsurl
 
 import (
@@ -13,39 +13,39 @@ import (
 	"strings"
 )
 
-// Use says whether connections are encrypted. If a URL has several values, the highest counts.
+// Use specifies whether connections are encrypted. If a URL sets several values, the highest wins.
 type Use uint8
 
-// The values of [Use]. 0 means that the URL does not say.
+// These are the values of [Use]. Zero means that the URL doesn't specify one.
 const (
 	Off       Use = iota + 1
 	Preferred     // if the server offers it
 	Required
 )
 
-// Check says how the certificate of the server is checked. If a URL has several values, the highest counts.
+// Check specifies how the server's certificate is verified. If a URL sets several values, the highest wins.
 type Check uint8
 
-// The values of [Check]. 0 means that the URL does not say.
+// These are the values of [Check]. Zero means that the URL doesn't specify one.
 const (
 	None      Check = iota + 1
 	IfNamedCA       // like Chain if the URL names a CA, otherwise like None
-	Chain           // a trusted CA has issued the certificate, for any name
-	Full            // a trusted CA has issued the certificate for the name of the host
+	Chain           // the certificate must come from a trusted CA, but can be for any name
+	Full            // the certificate must come from a trusted CA and match the hostname
 )
 
-// SystemCA is the value of [Settings.CA] that stands for the authorities that the system trusts.
+// SystemCA is the [Settings.CA] value that selects the system's trusted CAs.
 const SystemCA = "system"
 
-// Settings are what a URL says about TLS.
+// Settings holds the TLS options from a URL.
 type Settings struct {
 	Use   Use
 	Check Check
 
-	// Each of these is the name of a file in the PEM format, or the content of such a file.
+	// Each of these is either a PEM file's name or its contents.
 	CA, Certificate, Key string
 
-	skipHostnameCheck bool // a parameter waives the check of the host's name
+	skipHostnameCheck bool // set if a parameter disables hostname verification
 }
 
 // Wanted reports whether the URL asks for TLS, by a parameter or by naming a file.
@@ -53,13 +53,13 @@ func (s Settings) Wanted() bool {
 	return s.Use > Off || s.Use == 0 && cmp.Or(s.CA, s.Certificate, s.Key) != ""
 }
 
-// CheckOr returns None, Chain or Full. usual applies if the URL does not say.
+// CheckOr resolves the settings to None, Chain, or Full, falling back to usual if the URL doesn't specify a check.
 func (s Settings) CheckOr(usual Check) Check {
 	check := cmp.Or(s.Check, usual)
 	switch {
 	case check == IfNamedCA && s.CA == "":
 		return None
-	case check == IfNamedCA && s.CA == SystemCA: // anybody can get a certificate for some name from the system's CAs
+	case check == IfNamedCA && s.CA == SystemCA: // anyone can get a certificate for some name from the system's CAs
 		check = Full
 	case check == IfNamedCA:
 		return Chain
@@ -70,8 +70,8 @@ func (s Settings) CheckOr(usual Check) Check {
 	return check
 }
 
-// Config reads the files, and returns the configuration of a client. Unless the URL says otherwise, the certificate of
-// the server must be valid for one of the names. Without names, it must be valid for the ServerName that the caller sets.
+// Config reads the files and builds a client configuration. Unless the URL specifies otherwise, the server's
+// certificate must be valid for one of the names or, if there are none, for the ServerName that the caller sets.
 func (s Settings) Config(names ...string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 
@@ -100,7 +100,7 @@ func (s Settings) Config(names ...string) (*tls.Config, error) {
 		return config, nil
 	}
 
-	// The check of crypto/tls accepts exactly one host name, so VerifyConnection replaces it.
+	// The built-in verification accepts only one hostname, so VerifyConnection replaces it.
 	config.InsecureSkipVerify = true
 	if check != None {
 		config.VerifyConnection = func(state tls.ConnectionState) error {
@@ -128,10 +128,10 @@ func (s Settings) keyPair() (tls.Certificate, error) {
 	return pair, nil
 }
 
-// IsInline reports whether a field of [Settings] has the content of a file instead of its name.
+// IsInline reports whether a [Settings] field holds a file's contents rather than its name.
 func IsInline(file string) bool { return strings.Contains(file, "-----BEGIN") }
 
-// Read returns the content of a file of [Settings]. what names it in errors.
+// Read returns the PEM data for a [Settings] field. what describes the file in error messages.
 func Read(what, file string) ([]byte, error) {
 	if IsInline(file) {
 		return []byte(file), nil
