@@ -16,17 +16,17 @@ type claimNext = func(driver.ClaimParams) (driver.ClaimResult, error)
 type opaque struct{ driver.Driver }
 
 var capabilityFaults = []fault{
-	{name: "names no contract version", caps: func(c *driver.Capabilities) { c.Contract = 0 }},
-	{name: "declares tombstones and reconciling no longer", caps: func(c *driver.Capabilities) { c.Features = 0 }},
-	{name: "transacts undeclared", caps: func(c *driver.Capabilities) {
+	{name: "declares no contract version", caps: func(c *driver.Capabilities) { c.Contract = 0 }},
+	{name: "omits tombstones and reconciliation from its features", caps: func(c *driver.Capabilities) { c.Features = 0 }},
+	{name: "supports transactions without declaring ExactlyOnce", caps: func(c *driver.Capabilities) {
 		c.Guarantees = driver.GuaranteeSet(driver.AtLeastOnce, driver.AtMostOnce)
 	}},
-	{name: "declares ExactlyOnce in vain", harness: func(h *Harness) {
+	{name: "declares ExactlyOnce without implementing it", harness: func(h *Harness) {
 		open := h.Open
 		h.Open = func(t testing.TB) driver.Driver { return opaque{open(t)} }
 	}},
 	{
-		name: "peers have data of their own", caps: func(c *driver.Capabilities) { c.Shared = true },
+		name: "doesn't share data with its peers", caps: func(c *driver.Capabilities) { c.Shared = true },
 		harness: func(h *Harness) {
 			h.Peer = func(t testing.TB, _ driver.Driver) driver.Driver { return h.Open(t) }
 		},
@@ -39,7 +39,7 @@ var claimFaults = []fault{
 		res.Attempt--
 		return res, err
 	}},
-	{name: "grants on a live lease", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "grants a claim during another owner's lease", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.State == driver.StateClaimed && r.Token != p.Token {
 				r.LeaseEnd, r.OnLapse = time.Time{}, driver.TakeOver
@@ -47,13 +47,13 @@ var claimFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "does not recognise its own token", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "doesn't recognize its own token", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if r := m.stored(p.Key); r.State == driver.StateClaimed && r.Token == p.Token {
 			p.Token = newToken()
 		}
 		return next(p)
 	}},
-	{name: "prolongs the lease of a claim sent again", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "extends the lease when a claim is resent", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.Token == p.Token {
 				r.LeaseEnd = time.Now().Add(p.Lease)
@@ -61,12 +61,12 @@ var claimFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "calls every outcome the caller's own", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "reports every outcome as the caller's own", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		res.Own = res.Own || res.Decision == driver.DecisionCompleted
 		return res, err
 	}},
-	{name: "tells losers for ever that the key is in flight", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "keeps reporting in flight to a token that lost once", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.Decision == driver.DecisionInFlight || m.seen[p.Token] > 0 {
 			m.seen[p.Token]++
@@ -74,14 +74,14 @@ var claimFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "hides the fingerprint of a key in flight", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "omits an in-flight key's fingerprint", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.Decision == driver.DecisionInFlight {
 			res.Fingerprint = nil
 		}
 		return res, err
 	}},
-	{name: "grants a late claim of a released token", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "grants a late claim with a released token", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.State == driver.StateReleased {
 				r.Token = driver.Token{}
@@ -89,7 +89,7 @@ var claimFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "takes a lease of zero for a short one", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "accepts a zero lease", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Lease = max(p.Lease, 1)
 		return next(p)
 	}},
@@ -104,7 +104,7 @@ var claimFaults = []fault{
 		m.Mu.Unlock()
 		return next(p)
 	}},
-	{name: "hides what cancelled a call", ctx: func(ctx context.Context) (context.Context, error) {
+	{name: "hides the context's error when a call is canceled", ctx: func(ctx context.Context) (context.Context, error) {
 		if ctx.Err() != nil {
 			return nil, errors.New("the call failed")
 		}
@@ -123,7 +123,7 @@ var claimFaults = []fault{
 		m.tamper(p.Key, func(r *tiny.Record) { r.Format = min(r.Format, p.Format) })
 		return next(p)
 	}},
-	{name: "refuses an older format", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "rejects an older format", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if r := m.stored(p.Key); r.Format != 0 && r.Format < p.Format {
 			return driver.ClaimResult{}, driver.ErrCorrupt
 		}
@@ -160,35 +160,35 @@ var settlingFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "completes what is not there", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "completes a missing record", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		if m.stored(p.Key).State == 0 {
 			return driver.CompleteResult{}, nil
 		}
 		return next(p)
 	}},
-	{name: "completes with a retention of zero", complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "accepts a zero retention", complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		p.Retention = max(p.Retention, 1)
 		return next(p)
 	}},
-	{name: "loses the fingerprint at the completion", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "loses the fingerprint on completion", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = nil })
 		return res, err
 	}},
-	{name: "releases once only", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "rejects a repeated release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		if m.stored(p.Key).State == driver.StateReleased {
 			return driver.ReleaseResult{}, driver.ErrLost
 		}
 		return next(p)
 	}},
-	{name: "deletes the record at the release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "deletes the record on release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		res, err := next(p)
 		if err == nil {
 			m.remove(p.Key)
 		}
 		return res, err
 	}},
-	{name: "forgets the fingerprint at the release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "loses the fingerprint on release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = nil })
 		return res, err
@@ -205,13 +205,13 @@ var settlingFaults = []fault{
 		}
 		return next(p)
 	}},
-	{name: "renews the first attempt only", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "renews only the first attempt", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		if m.stored(p.Key).Attempt > 1 {
 			p.Lease = 1
 		}
 		return next(p)
 	}},
-	{name: "shortens at a renewal", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "lets a renewal shorten the lease", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.Token == p.Token {
 				r.LeaseEnd = time.Time{}

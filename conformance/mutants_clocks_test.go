@@ -11,15 +11,15 @@ import (
 const stepTime = 200 * time.Microsecond
 
 var clockFaults = []fault{
-	{name: "reckons by the caller's clock", now: time.Now},
-	{name: "counts leases by the caller's clock", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "uses the caller's clock", now: time.Now},
+	{name: "uses the caller's clock for leases", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.Decision == driver.DecisionClaimed && !res.Own && p.OnLapse == driver.TakeOver {
 			m.tamper(p.Key, func(r *tiny.Record) { r.LeaseEnd = time.Now().Add(driver.RoundUp(p.Lease, tiny.Precision)) })
 		}
 		return res, err
 	}},
-	{name: "counts retentions by the caller's clock", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "uses the caller's clock for retention", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		res, err := next(p)
 		if err == nil && !res.Already {
 			m.tamper(p.Key, func(r *tiny.Record) { r.EndedAt = time.Now() })
@@ -47,6 +47,6 @@ var clockFaults = []fault{
 }
 
 var goroutineFaults = []fault{
-	{name: "leaves a goroutine behind a claim", leak: "Claim"},
-	{name: "leaves a goroutine behind a transaction", leak: "Transact"},
+	{name: "leaks a goroutine in Claim", leak: "Claim"},
+	{name: "leaks a goroutine in Transact", leak: "Transact"},
 }

@@ -11,7 +11,7 @@ import (
 const room = 16
 
 var contentionFaults = []fault{
-	{name: "looks, then writes", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "doesn't claim atomically", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		seen := m.stored(p.Key)
 		state, end := seen.At(time.Now())
 		lapsed := state == driver.StateClaimed && !time.Now().Before(end)
@@ -20,19 +20,19 @@ var contentionFaults = []fault{
 		}
 		return next(p)
 	}},
-	{name: "looks, then renews", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "doesn't renew atomically", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		if seen := m.stored(p.Key); seen.Token == p.Token && leaseExpired(seen) {
 			m.letIn(p.Key, seen, stepTime)
 		}
 		return next(p)
 	}},
-	{name: "looks, then releases", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "doesn't release atomically", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		if seen := m.stored(p.Key); seen.Token == p.Token && leaseExpired(seen) {
 			m.letIn(p.Key, seen, stepTime)
 		}
 		return next(p)
 	}},
-	{name: "looks, then resolves", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "doesn't resolve atomically", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		seen := m.stored(p.Key)
 		if state, _ := seen.At(time.Now()); state == driver.StateUncertain {
 			m.letIn(p.Key, seen, stepTime)

@@ -34,7 +34,7 @@ func (m *mutant) snapshot() map[driver.Key]tiny.Record {
 }
 
 var erasingFaults = []fault{
-	{name: "only reports that it has erased", purge: func(m *mutant, p driver.PurgeParams, next purgeFunc) (driver.PurgeResult, error) {
+	{name: "keeps the outcomes that a purge should erase", purge: func(m *mutant, p driver.PurgeParams, next purgeFunc) (driver.PurgeResult, error) {
 		before := m.snapshot()
 		res, err := next(p)
 		for k, old := range before {
@@ -53,7 +53,7 @@ var erasingFaults = []fault{
 		})
 		return res, err
 	}},
-	{name: "erases every outcome with a tombstone", purge: func(m *mutant, p driver.PurgeParams, next purgeFunc) (driver.PurgeResult, error) {
+	{name: "erases every outcome that has a tombstone", purge: func(m *mutant, p driver.PurgeParams, next purgeFunc) (driver.PurgeResult, error) {
 		m.eachRecord(func(r *tiny.Record) bool {
 			if r.Tombstone > 0 {
 				r.Outcome = nil
@@ -70,13 +70,13 @@ var erasingFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "erases nothing of a free key", resolve: func(m *mutant, p driver.ResolveParams, next resolveFunc) (driver.ResolveResult, error) {
+	{name: "skips ResolveErase for a free key", resolve: func(m *mutant, p driver.ResolveParams, next resolveFunc) (driver.ResolveResult, error) {
 		if state, _ := m.stored(p.Key).At(time.Now()); p.Action == driver.ResolveErase && state == 0 {
 			return driver.ResolveResult{Applied: true}, nil
 		}
 		return next(p)
 	}},
-	{name: "forgets a key without its steps", resolve: func(m *mutant, p driver.ResolveParams, next resolveFunc) (driver.ResolveResult, error) {
+	{name: "forgets a key but keeps its steps", resolve: func(m *mutant, p driver.ResolveParams, next resolveFunc) (driver.ResolveResult, error) {
 		before := m.snapshot()
 		res, err := next(p)
 		m.Mu.Lock()

@@ -23,7 +23,7 @@ var expiryFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "retains for 20 years at most", complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "caps retention at 20 years", complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		p.Retention = min(p.Retention, 20*365*24*time.Hour)
 		return next(p)
 	}},
@@ -38,7 +38,7 @@ var expiryFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "keeps stubs no longer than it is told", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "keeps released records for only as long as Keep asks", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		res, err := next(p)
 		if err == nil {
 			m.tamper(p.Key, func(r *tiny.Record) { r.Retention = p.Keep })
@@ -46,7 +46,7 @@ var expiryFaults = []fault{
 		return res, err
 	}},
 	{
-		name: "deletes a claim that follows on an expired record",
+		name: "deletes a claim that replaces an expired record",
 		complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 			m.seen[p.Key]++
 			return next(p)
@@ -63,11 +63,11 @@ var expiryFaults = []fault{
 		m.purgeState(driver.StateClaimed, 0)
 		return next(p)
 	}},
-	{name: "purges what has lapsed too early", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
+	{name: "purges expired claims too early", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		m.purgeState(driver.StateClaimed, longDuration+time.Minute)
 		return next(p)
 	}},
-	{name: "purges a lapsed lease before its retention ends", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
+	{name: "purges an expired claim before its retention ends", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		m.purgeState(driver.StateClaimed, 2*driver.FenceMemory)
 		return next(p)
 	}},

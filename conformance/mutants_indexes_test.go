@@ -15,7 +15,7 @@ import (
 var indexFaults = []fault{
 	{name: "drops the index entry of a renewed call", claim: indexByFirstLease, unfinished: dropRenewedCalls},
 	{
-		name: "begins a page after its From",
+		name: "treats a page's From as exclusive",
 		searches: func(p *driver.UnfinishedParams) {
 			if !p.From.IsZero() {
 				p.From = p.From.Add(time.Nanosecond)
@@ -23,7 +23,7 @@ var indexFaults = []fault{
 		},
 	},
 	{
-		name: "loses unfinished keys that have a colon",
+		name: "loses unfinished keys that contain a colon",
 		unfinished: func(_ *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
 			res, err := next(p)
 			res.Keys = slices.DeleteFunc(res.Keys, func(k driver.UnfinishedKey) bool { return strings.Contains(k.Key.ID, ":") })
@@ -31,14 +31,14 @@ var indexFaults = []fault{
 		},
 	},
 	{
-		name: "takes the brackets in a scope for a pattern",
+		name: "treats brackets in a scope as a pattern",
 		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 			p.Scope = withoutBrackets(p.Scope)
 			return next(p)
 		},
 	},
 	{
-		name: "takes the brackets in a key space for a pattern",
+		name: "treats brackets in a key space as a pattern",
 		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 			if strings.Contains(p.KeySpace, "[") {
 				return driver.ListResult{}, nil
@@ -47,14 +47,14 @@ var indexFaults = []fault{
 		},
 	},
 	{
-		name: "mends a cursor that is no UTF-8",
+		name: "replaces invalid UTF-8 in a cursor",
 		list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 			p.After = strings.ToValidUTF8(p.After, "\ufffd")
 			return next(p)
 		},
 	},
 	{
-		name: "erases no outcome whose key has a colon",
+		name: "doesn't erase outcomes whose keys contain a colon",
 		purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 			restore := m.hideRecords(func(k driver.Key, r tiny.Record) bool {
 				return r.State == driver.StateCompleted && strings.Contains(k.ID, ":")
@@ -64,7 +64,7 @@ var indexFaults = []fault{
 		},
 	},
 	{
-		name: "forgets no step whose key has a colon",
+		name: "doesn't forget steps whose keys contain a colon",
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			restore := m.hideRecords(func(_ driver.Key, r tiny.Record) bool { return r.Step != nil && strings.Contains(r.Step.Key.ID, ":") })
 			defer restore()
@@ -72,7 +72,7 @@ var indexFaults = []fault{
 		},
 	},
 	{
-		name: "loses the keys that a nested call has scheduled",
+		name: "loses the keys that a nested call scheduled",
 		schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 			if joined, _ := ctx.Value(joinedKey{}).(bool); joined {
 				return driver.ClaimResult{Decision: driver.DecisionClaimed}, nil

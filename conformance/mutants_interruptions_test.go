@@ -14,9 +14,9 @@ import (
 // interruptionFaults show only after a timeout, a freeze, or a lost reply.
 var interruptionFaults = []fault{
 	{name: "rolls back to a savepoint with the caller's context", transact: keepWritesOfCanceledCall},
-	{name: "commits without a condition after its lease", transact: commitWithoutCondition},
+	{name: "commits unconditionally after its lease expires", transact: commitWithoutCondition},
 	{
-		name: "forgets a takeover when its claim is sent again",
+		name: "forgets a takeover when its claim is resent",
 		claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 			res, err := next(p)
 			if res.Own && res.TookOver && len(res.Input) == 0 {

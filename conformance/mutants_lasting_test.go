@@ -39,21 +39,21 @@ var lastingFaults = []fault{
 		return next(p)
 	}},
 	{
-		name: "keeps the deletion time in a second claim", purge: purgeByStaleTimes,
+		name: "keeps the old deletion time after a second claim", purge: purgeByStaleTimes,
 		claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 			defer m.keepDeletionTime(p.Key, m.stored(p.Key))
 			return next(p)
 		},
 	},
 	{
-		name: "keeps the deletion time in a renewal", purge: purgeByStaleTimes,
+		name: "keeps the old deletion time after a renewal", purge: purgeByStaleTimes,
 		renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 			defer m.keepDeletionTime(p.Key, m.stored(p.Key))
 			return next(p)
 		},
 	},
 	{
-		name: "keeps the deletion time in Resolve", purge: purgeByStaleTimes,
+		name: "keeps the old deletion time after Resolve", purge: purgeByStaleTimes,
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			if p.Action != driver.ResolveGiveUp {
 				defer m.keepDeletionTime(p.Key, m.stored(p.Key))
@@ -62,7 +62,7 @@ var lastingFaults = []fault{
 		},
 	},
 	{
-		name: "keeps the deletion time when it gives up", purge: purgeByStaleTimes,
+		name: "keeps the old deletion time when it gives up", purge: purgeByStaleTimes,
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			if p.Action == driver.ResolveGiveUp {
 				defer m.keepDeletionTime(p.Key, m.stored(p.Key))
@@ -78,11 +78,11 @@ var lastingFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "cuts an input at 65,535 bytes", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "truncates inputs at 65,535 bytes", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Input = p.Input[:min(len(p.Input), math.MaxUint16)]
 		return next(p)
 	}},
-	purgingInTwoSteps("purges what it found without a second look", func(r tiny.Record) bool {
+	purgingInTwoSteps("purges records without rechecking them", func(r tiny.Record) bool {
 		state, _ := r.At(time.Now())
 		return state == 0 && r.Step == nil && idleTime(r) > driver.FenceMemory
 	}),

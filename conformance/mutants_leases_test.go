@@ -9,7 +9,7 @@ import (
 )
 
 var leaseFaults = []fault{
-	{name: "counts leases in whole seconds", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "rounds leases up to whole seconds", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Lease = driver.RoundUp(p.Lease, time.Second)
 		return next(p)
 	}},
@@ -20,7 +20,7 @@ var leaseFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "rounds short leases down to none", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "rounds short leases down to zero", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if err == nil && p.Lease < time.Millisecond {
 			m.tamper(p.Key, func(r *tiny.Record) { r.LeaseEnd = r.ClaimedAt })
@@ -28,32 +28,32 @@ var leaseFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "renews without effect", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "reports a renewal without extending the lease", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		before := m.stored(p.Key).LeaseEnd
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.LeaseEnd = before })
 		return res, err
 	}},
-	{name: "renews for ever", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "extends a renewed lease too far", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		res, err := next(p)
 		if err == nil {
 			m.tamper(p.Key, func(r *tiny.Record) { r.LeaseEnd = r.LeaseEnd.Add(time.Hour) })
 		}
 		return res, err
 	}},
-	{name: "refuses the completion after the lapse", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "rejects a completion after the lease expires", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		if leaseExpired(m.stored(p.Key)) {
 			return driver.CompleteResult{}, driver.ErrLost
 		}
 		return next(p)
 	}},
-	{name: "refuses the renewal after the lapse", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
+	{name: "rejects a renewal after the lease expires", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
 		if leaseExpired(m.stored(p.Key)) {
 			return driver.RenewResult{}, driver.ErrLost
 		}
 		return next(p)
 	}},
-	{name: "forgets its own token after the lapse", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "forgets its own token after the lease expires", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if leaseExpired(*r) && r.Token == p.Token {
 				r.Token = driver.Token{1}
@@ -70,7 +70,7 @@ var takeoverFaults = []fault{
 		}
 		return next(p)
 	}},
-	{name: "starts a new generation at a takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "starts a new generation on takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.TookOver {
 			m.tamper(p.Key, func(r *tiny.Record) { r.Generation, r.Attempt = r.Fence, 1 })
@@ -83,14 +83,14 @@ var takeoverFaults = []fault{
 		res.TookOver = false
 		return res, err
 	}},
-	{name: "recognises every former token", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "accepts the tokens of previous owners", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if r := m.stored(p.Key); m.seen[p.Token] > 0 && r.State != driver.StateReleased {
 			p.Token = r.Token
 		}
 		m.seen[p.Token]++
 		return next(p)
 	}},
-	{name: "takes over whatever the fingerprint", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "takes over despite a different fingerprint", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if leaseExpired(m.stored(p.Key)) {
 			p.Fingerprint = nil
 		}
@@ -102,7 +102,7 @@ var takeoverFaults = []fault{
 		}
 		return next(p)
 	}},
-	{name: "drops the fingerprint at a takeover without one", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "drops the stored fingerprint if a takeover has none", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.TookOver {
 			m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = p.Fingerprint })
@@ -125,7 +125,7 @@ var fencingFaults = []fault{
 		m.tamper(p.Key, func(r *tiny.Record) { r.Fence, r.Generation = res.Fence, res.Generation })
 		return res, err
 	}},
-	{name: "keeps the fence at a takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "keeps the old fence on takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		before := m.stored(p.Key).Fence
 		res, err := next(p)
 		if res.TookOver {
@@ -134,7 +134,7 @@ var fencingFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "goes on with a generation that has ended", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "continues a generation that already ended", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		before := m.stored(p.Key)
 		res, err := next(p)
 		if res.Decision == driver.DecisionClaimed && before.State == driver.StateCompleted {
@@ -146,7 +146,7 @@ var fencingFaults = []fault{
 }
 
 var guardFaults = []fault{
-	{name: "calls a live guard uncertain", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "reports a live guard as uncertain", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		if res.Decision == driver.DecisionInFlight && res.OnLapse == driver.Uncertain {
 			res.Decision = driver.DecisionUncertain
@@ -157,7 +157,7 @@ var guardFaults = []fault{
 		p.Over = m.stored(p.Key).Fence
 		return next(p)
 	}},
-	{name: "lets the claimer's rule win", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "uses the new claim's OnLapse instead of the record's", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if leaseExpired(*r) {
 				r.OnLapse, r.Retention = p.OnLapse, driver.RetainForever
@@ -165,7 +165,7 @@ var guardFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "completes to uncertain as if released", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "releases a claim that should become uncertain", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		res, err := next(p)
 		if err == nil && p.To == driver.StateUncertain {
 			m.tamper(p.Key, func(r *tiny.Record) { r.State = driver.StateReleased })
@@ -178,7 +178,7 @@ var guardFaults = []fault{
 		}
 		return next(p)
 	}},
-	{name: "keeps no tombstone of a guard", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "keeps no tombstone for a guard", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Tombstone = 0
 		return next(p)
 	}},
@@ -186,13 +186,13 @@ var guardFaults = []fault{
 		p.Over = 0
 		return next(p)
 	}},
-	{name: "takes any fence in Over", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "accepts any fence in Over", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if p.Over != 0 {
 			p.Over = m.stored(p.Key).Fence
 		}
 		return next(p)
 	}},
-	{name: "reconciles what is not uncertain", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "reconciles a record that isn't uncertain", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if p.Over == r.Fence {
 				r.State = driver.StateUncertain
@@ -200,7 +200,7 @@ var guardFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "grants one Over to many", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "grants several claims with the same Over", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		if m.seen[p.Over] > 0 {
 			m.tamper(p.Key, func(r *tiny.Record) { r.State, p.Over = driver.StateUncertain, r.Fence })
 			return next(p)

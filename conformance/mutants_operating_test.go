@@ -11,28 +11,28 @@ type (
 )
 
 var operatingFaults = []fault{
-	{name: "inspects what is written", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
+	{name: "ignores expiration in Inspect", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
 		res, err := next(p)
 		if r := m.stored(p.Key); r.State != 0 {
 			res.Found, res.Record.State = true, r.State
 		}
 		return res, err
 	}},
-	{name: "prolongs what it inspects", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
+	{name: "modifies the record in Inspect", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
 		m.tamper(p.Key, func(r *tiny.Record) { r.Attempt++ })
 		return next(p)
 	}},
-	{name: "shows another key", inspect: func(_ *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
+	{name: "returns the wrong key from Inspect", inspect: func(_ *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
 		res, err := next(p)
 		res.Record.Key.ID += "?"
 		return res, err
 	}},
-	{name: "lists the first page only", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "lists only the first page", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		res, err := next(p)
 		res.Next = ""
 		return res, err
 	}},
-	{name: "lists scopes by their start", list: func(m *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "matches scopes by prefix in List", list: func(m *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		scope := p.Scope
 		p.Scope, p.Limit = "", 1000*p.Limit
 		res, err := next(p)
@@ -45,7 +45,7 @@ var operatingFaults = []fault{
 		res.Records = some
 		return res, err
 	}},
-	{name: "lists by what is written", list: func(m *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "ignores expiration in List", list: func(m *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		state := p.State
 		p.State, p.Limit = 0, 1000*p.Limit
 		res, err := next(p)
@@ -58,31 +58,31 @@ var operatingFaults = []fault{
 		res.Records = some
 		return res, err
 	}},
-	{name: "lists one scope of a key space", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "lists only one scope in a key space", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		if p.KeySpace != "" {
 			p.Scope = p.KeySpace
 		}
 		return next(p)
 	}},
-	{name: "skips claims with the completed records", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "skips claims as well as completed records", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		if p.SkipCompleted {
 			p.State = driver.StateUncertain
 		}
 		return next(p)
 	}},
-	{name: "lists pages of no records", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+	{name: "accepts a zero limit in List", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		p.Limit = max(p.Limit, 1)
 		return next(p)
 	}},
-	{name: "forgets inputs", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "doesn't store inputs", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Input = nil
 		return next(p)
 	}},
-	{name: "resumes what did nothing", release: func(_ *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "treats every released call as unfinished", release: func(_ *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		p.Unfinished = true
 		return next(p)
 	}},
-	{name: "gives a key to everybody who wants to resume it", postpones: func(*mutant, driver.PostponeParams) bool { return true }},
-	{name: "overlaps nothing", overlaps: func(driver.OverlapParams) bool { return false }},
-	{name: "overlaps everything", overlaps: func(driver.OverlapParams) bool { return true }},
+	{name: "lets every caller resume the same key", postpones: func(*mutant, driver.PostponeParams) bool { return true }},
+	{name: "never reports an overlap", overlaps: func(driver.OverlapParams) bool { return false }},
+	{name: "always reports an overlap", overlaps: func(driver.OverlapParams) bool { return true }},
 }

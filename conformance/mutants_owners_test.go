@@ -9,16 +9,16 @@ import (
 )
 
 var ownerFaults = []fault{
-	{name: "does not store the owner", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "doesn't store the owner", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.Owner = "" })
 		return res, err
 	}},
-	{name: "does not store the owner of a transaction", transact: func(_ *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
+	{name: "doesn't store a transaction's owner", transact: func(_ *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc) (driver.TransactResult, error) {
 		p.Claim.Owner = ""
 		return next(ctx, p, fn)
 	}},
-	{name: "keeps the owner at a takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "keeps the old owner on takeover", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		before := m.stored(p.Key).Owner
 		res, err := next(p)
 		if res.TookOver {
@@ -26,18 +26,18 @@ var ownerFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "loses the owner at the completion", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
+	{name: "loses the owner on completion", complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.Owner = "" })
 		return res, err
 	}},
-	{name: "shows the owner of a released claim", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+	{name: "keeps the owner on release", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 		before := m.stored(p.Key).Owner
 		res, err := next(p)
 		m.tamper(p.Key, func(r *tiny.Record) { r.Owner = before })
 		return res, err
 	}},
-	{name: "cuts owners at a line break", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "truncates owners at a line break", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Owner, _, _ = strings.Cut(p.Owner, "\n")
 		return next(p)
 	}},

@@ -14,7 +14,7 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "keeps steps for ever",
+		name: "keeps steps forever",
 		complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 			if p.Step != nil {
 				p.Retention = driver.RetainForever
@@ -23,7 +23,7 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "vouches for the steps of an earlier version",
+		name: "sets StepsKept on an earlier version's record",
 		claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 			m.tamper(p.Key, func(r *tiny.Record) { r.StepsKept = true })
 			return next(p)
@@ -44,21 +44,21 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "counts a released claim that did not begin",
+		name: "counts a released claim that never started as an attempt",
 		release: func(_ *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
 			p.NotBegun = false
 			return next(p)
 		},
 	},
 	{
-		name: "counts an uncertain claim that did not begin",
+		name: "counts an uncertain claim that never started as an attempt",
 		complete: func(_ *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 			p.NotBegun = false
 			return next(p)
 		},
 	},
 	{
-		name: "takes a failure for a death",
+		name: "treats a failure as a crash",
 		complete: func(m *mutant, p driver.CompleteParams, next completeNext) (driver.CompleteResult, error) {
 			res, err := next(p)
 			if p.Unfinished {
@@ -68,7 +68,7 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "ignores the state that a correction names",
+		name: "ignores the state that a correction expects",
 		resolve: func(_ *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			if p.Action != driver.ResolveGiveUp {
 				p.From = 0
@@ -87,7 +87,7 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "gives up with a new claim",
+		name: "resets the claim time when it gives up",
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			res, err := next(p)
 			if p.Action == driver.ResolveGiveUp {
@@ -106,7 +106,7 @@ var recoveryFaults = []fault{
 		},
 	},
 	{
-		name: "completes a retained record again",
+		name: "resets the completion time for ResolveRetain",
 		resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 			res, err := next(p)
 			if p.Action == driver.ResolveRetain {

@@ -8,13 +8,13 @@ import (
 type resolveNext = func(driver.ResolveParams) (driver.ResolveResult, error)
 
 var resolvingFaults = []fault{
-	{name: "prolongs no outcome", resolve: func(_ *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "doesn't extend the retention for ResolveRetain", resolve: func(_ *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		if p.Action == driver.ResolveRetain {
 			p.Retention = 1
 		}
 		return next(p)
 	}},
-	{name: "resolves whatever the fence", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "resolves without checking the fence", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		p.Fence = m.stored(p.Key).Fence
 		return next(p)
 	}},
@@ -34,7 +34,7 @@ var resolvingFaults = []fault{
 		})
 		return next(p)
 	}},
-	{name: "leaves the old owner its token", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "keeps the old owner's token after Resolve", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		before := m.stored(p.Key).Token
 		res, err := next(p)
 		if res.Applied {
@@ -42,26 +42,26 @@ var resolvingFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "forgets what did not run", resolve: func(_ *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "treats ResolveNotRun as ResolveForget", resolve: func(_ *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		if p.Action == driver.ResolveNotRun {
 			p.Action = driver.ResolveForget
 		}
 		return next(p)
 	}},
-	{name: "forgets the fence too", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "loses the fence when it forgets a key", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		res, err := next(p)
 		if res.Applied && p.Action == driver.ResolveForget {
 			m.remove(p.Key)
 		}
 		return res, err
 	}},
-	{name: "does not forget a lapsed lease", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "refuses to forget a key whose lease expired", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		if r := m.stored(p.Key); leaseExpired(r) && r.OnLapse == driver.TakeOver {
 			return driver.ResolveResult{State: driver.StateClaimed, Fence: r.Fence}, nil
 		}
 		return next(p)
 	}},
-	{name: "resolves what is not there", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
+	{name: "resolves a missing record", resolve: func(m *mutant, p driver.ResolveParams, next resolveNext) (driver.ResolveResult, error) {
 		res, err := next(p)
 		res.Applied = res.Applied || m.stored(p.Key).State == 0
 		return res, err

@@ -10,7 +10,7 @@ import (
 )
 
 var schedulingFaults = []fault{
-	{name: "schedules beside the transaction", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	{name: "schedules outside the transaction", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 		res, err := m.Store.Claim(ctx, p)
 		if err == nil && res.Decision == driver.DecisionClaimed {
 			_, err = m.Store.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Unfinished: true, NotBegun: true})
@@ -24,7 +24,7 @@ var schedulingFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "schedules over a stored input", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	{name: "overwrites a stored input when it schedules", schedule: func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 		p.SameInput = false
 		return m.Store.Schedule(ctx, p)
 	}},
@@ -44,12 +44,12 @@ var schedulingFaults = []fault{
 	{name: "lists unfinished keys by their first claim", unfinishedOrder: func(a, b driver.UnfinishedKey) int {
 		return cmp.Compare(a.Generation, b.Generation)
 	}},
-	{name: "shows no input", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
+	{name: "omits the input from Inspect", inspect: func(m *mutant, p driver.InspectParams, next inspectNext) (driver.InspectResult, error) {
 		p.Unfinished = false
 		return next(p)
 	}},
 	{name: "counts only the keys that are due", counts: func(res *driver.UnfinishedResult) { res.Total = len(res.Keys) }},
-	{name: "gives the age of the key that is due", counts: func(res *driver.UnfinishedResult) {
+	{name: "reports a due key's age as the oldest", counts: func(res *driver.UnfinishedResult) {
 		for _, k := range res.Keys {
 			res.Oldest = k.Age
 		}

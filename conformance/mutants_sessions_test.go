@@ -11,9 +11,9 @@ import (
 var sessionFaults = []fault{
 	sessions{noHider: true}.fault("leaves its session in a hidden context"),
 	sessions{hidesAll: true}.fault("hides the sessions of other transactions"),
-	sessions{findsNothing: true}.fault("does not find the transaction of the application"),
-	sessions{noHiderIfFound: true}.fault("cannot hide the transaction of the application"),
-	sessions{forgetsFailures: true}.fault("commits without savepoints after a joined call has failed"),
+	sessions{findsNothing: true}.fault("doesn't find the application's transaction"),
+	sessions{noHiderIfFound: true}.fault("can't hide the application's transaction"),
+	sessions{forgetsFailures: true}.fault("commits after a joined call fails, despite having no savepoints"),
 }
 
 func TestDriverWithSessionsAndWithoutSavepointsPasses(t *testing.T) {

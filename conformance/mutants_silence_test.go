@@ -11,9 +11,9 @@ import (
 )
 
 var silenceFaults = []fault{
-	{name: "keeps a silent connection", harness: withWire(wireFault{keepsConnection: true})},
+	{name: "keeps using an unresponsive connection", harness: withWire(wireFault{keepsConnection: true})},
 	{name: "leaves its dead transaction open", harness: withWire(wireFault{keepsTransaction: true})},
-	{name: "takes a silent claim for one that has changed nothing", harness: withWire(wireFault{blamesTheStore: true})},
+	{name: "assumes that a claim with no response changed nothing", harness: withWire(wireFault{blamesTheStore: true})},
 }
 
 func TestDriverThatReplacesItsSilentConnectionPasses(t *testing.T) {

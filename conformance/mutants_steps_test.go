@@ -50,7 +50,7 @@ var stepFaults = []fault{
 		}
 		return res, err
 	}},
-	{name: "lists the steps of a former generation", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
+	{name: "lists steps from a previous generation", claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		wasCompleted := m.stored(p.Key).State == driver.StateCompleted
 		res, err := next(p)
 		if !wasCompleted || res.Decision != driver.DecisionClaimed {

@@ -74,7 +74,7 @@ var mutants = map[string]mutant{
 	}},
 	"renews with any token":   {renew: anyToken},
 	"releases with any token": {release: anyToken},
-	"looks, then writes": {claim: func(m mutant, p *driver.ClaimParams) {
+	"doesn't claim atomically": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.Mu.Lock()
 		state, end := m.Records[p.Key].At(time.Now())
 		m.Mu.Unlock()
@@ -97,7 +97,7 @@ var mutants = map[string]mutant{
 	"takes over a lapsed guard": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.tamper(p.Key, func(r *tiny.Record) { r.OnLapse = driver.TakeOver })
 	}},
-	"takes over whatever the fingerprint": {claim: func(m mutant, p *driver.ClaimParams) {
+	"takes over despite a different fingerprint": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = nil })
 	}},
 	"never takes over": {claim: func(m mutant, p *driver.ClaimParams) {
@@ -107,7 +107,7 @@ var mutants = map[string]mutant{
 			}
 		})
 	}},
-	"does not know its own token": {claim: func(m mutant, p *driver.ClaimParams) {
+	"doesn't recognize its own token": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.State == driver.StateClaimed && r.Token == p.Token {
 				r.Token[0]++

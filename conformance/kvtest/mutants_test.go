@@ -54,7 +54,7 @@ var mutants = map[string]map[string]mutant{
 		"scan hides errors":   {hides: "Scan"},
 	},
 	"empty-folder-is-no-error": {
-		"scan fails without keys": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
+		"scan fails for an empty folder": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
 			keys, err := m.data.Scan(background, folder, after, limit)
 			if len(keys) == 0 {
 				return nil, errStore
@@ -66,7 +66,7 @@ var mutants = map[string]map[string]mutant{
 		"get has a cache": {get: func(m *mutated, key string) ([]byte, string, error) {
 			return m.cached(key, true)
 		}},
-		"a get now and then asks a replica": {get: func(m *mutated, key string) ([]byte, string, error) {
+		"get occasionally reads from a replica": {get: func(m *mutated, key string) ([]byte, string, error) {
 			return m.cached(key, m.count(key)%21 == 0)
 		}},
 		"get still sees a deleted key": {get: func(m *mutated, key string) ([]byte, string, error) {
@@ -81,7 +81,7 @@ var mutants = map[string]map[string]mutant{
 		"values are text": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
 			return m.data.Put(background, key, bytes.ToValidUTF8(value, []byte("?")), revision)
 		}},
-		"values end at 64 KiB": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+		"values are truncated at 64 KiB": {put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
 			return m.data.Put(background, key, value[:min(len(value), 1<<16)], revision)
 		}},
 	},
@@ -93,7 +93,7 @@ var mutants = map[string]map[string]mutant{
 		}},
 	},
 	"keys-are-whole": {
-		"keys end at 128 characters": {
+		"keys are truncated at 128 characters": {
 			get: func(m *mutated, key string) ([]byte, string, error) {
 				return m.data.Get(background, key[:min(len(key), 128)])
 			},
@@ -210,7 +210,7 @@ var mutants = map[string]map[string]mutant{
 			slices.Reverse(keys)
 			return keys[:min(len(keys), limit)], err
 		}},
-		"scan knows only the first thousand keys": {scan: func(m *mutated, folder, _ string, _ int) ([]string, error) {
+		"scan returns only the first thousand keys": {scan: func(m *mutated, folder, _ string, _ int) ([]string, error) {
 			return m.data.Scan(background, folder, folder, 1000)
 		}},
 		"scan begins at the given key": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
@@ -240,7 +240,7 @@ var mutants = map[string]map[string]mutant{
 		}},
 	},
 	"scan-stays-in-its-folder": {
-		"scan goes on to the next folder": {scan: func(m *mutated, _, after string, limit int) ([]string, error) {
+		"scan continues into the next folder": {scan: func(m *mutated, _, after string, limit int) ([]string, error) {
 			return m.data.Scan(background, "", after, limit)
 		}},
 		"scan returns names without their folder": {scan: func(m *mutated, folder, after string, limit int) ([]string, error) {
