@@ -6,7 +6,6 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -67,7 +66,7 @@ func TestClaimWaitsForReplicas(t *testing.T) {
 		}
 	}
 
-	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
+	thaw := testenv.Freeze(t, replica.cmd.Process)
 	p := claimOf("alone")
 	if _, err := hasty.Claim(t.Context(), p); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("the claim returned %v, want ErrBusy", err)
@@ -84,7 +83,7 @@ func TestClaimWaitsForReplicas(t *testing.T) {
 	if !errors.Is(err, idem.ErrStore) {
 		t.Errorf("Execute returned %v, want ErrStore", err)
 	}
-	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGCONT))
+	thaw()
 	p = claimOf("alone")
 	for s.tryClaim(p) != nil {
 		p = claimOf("alone")
@@ -101,7 +100,7 @@ func TestRepeatedClaimWaitsForReplicasToo(t *testing.T) {
 	testenv.Must(t, err)
 	s.mustClaim(claimOf("before"), driver.DecisionClaimed)
 
-	testenv.Must(t, replica.cmd.Process.Signal(syscall.SIGSTOP))
+	testenv.Freeze(t, replica.cmd.Process)
 	p := atMostOnceOf("key")
 	_, err = careless.Claim(t.Context(), p)
 	testenv.Must(t, err)

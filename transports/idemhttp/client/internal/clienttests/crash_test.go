@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"testing"
 
 	"github.com/jmoiron/sqlx"
@@ -103,8 +102,7 @@ func (c child) first() bool {
 func (c child) die(here string) {
 	if c.DieAt == here && c.first() {
 		check(os.WriteFile(c.Database+".died", nil, 0o600))
-		check(syscall.Kill(os.Getpid(), syscall.SIGKILL))
-		select {}
+		testenv.Die()
 	}
 }
 

@@ -1,0 +1,4 @@
+CREATE TABLE {table} (
+  id int
+);
+DROP TABLE {table};
