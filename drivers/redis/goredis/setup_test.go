@@ -3,6 +3,7 @@ package idemgoredis_test
 import (
 	"context"
 	"crypto/rand"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,9 @@ import (
 
 func TestMain(m *testing.M) {
 	redis.SetLogger(silent{}) // otherwise the client logs the name of the master that Sentinel returns
+
+	// go-redis sizes its pool from GOMAXPROCS, and a server has more cores than CI does.
+	runtime.GOMAXPROCS(8)
 	leaks.VerifyTestMain(m)
 }
 

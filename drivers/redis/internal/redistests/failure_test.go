@@ -77,7 +77,18 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 			for _, op := range ops {
 				testenv.Must(t, op.Drain(t.Context())) // revoking a claim holds the key for a moment
 			}
-			s.mustClaim(claimOf("key"), driver.DecisionClaimed)
+
+			// After READONLY, the store may have closed all four shared connections, and rueidis notices each on its next use.
+			closedConnections := 0
+			if strings.Contains(reply, "READONLY") {
+				closedConnections = 4
+			}
+			claim := claimOf("key")
+			err = s.tryClaim(claim)
+			for ; err != nil && closedConnections > 0; closedConnections-- {
+				err = s.tryClaim(claim)
+			}
+			testenv.Must(t, err)
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,9 +20,9 @@ import (
 type proxy struct {
 	t        testing.TB
 	listener net.Listener
-	server   string
 
 	mu       sync.Mutex
+	server   string
 	muted    bool
 	seen     [][]string
 	handle   func(command []string) action
@@ -41,7 +42,7 @@ func through(t testing.TB, o rueidis.ClientOption) (rueidis.Client, *proxy) {
 	t.Helper()
 	p := proxyOf(t, o.InitAddress[0])
 	o.InitAddress = []string{p.listener.Addr().String()}
-	o.ForceSingleClient, o.PipelineMultiplex = true, -1
+	o.ForceSingleClient = true
 	return dial(t, o), p
 }
 
@@ -57,6 +58,19 @@ func proxyOf(t testing.TB, server string) *proxy {
 		p.handlers.Wait()
 	})
 	return p
+}
+
+// leadTo sends new connections to another server and leaves open ones alone, as a load balancer or a DNS name does.
+func (p *proxy) leadTo(server string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.server = server
+}
+
+func (p *proxy) currentServer() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.server
 }
 
 // mute makes the proxy drop all replies of the server from now on.
@@ -119,7 +133,7 @@ func (p *proxy) accept() {
 }
 
 func (p *proxy) serve(client net.Conn) {
-	server, err := net.Dial("tcp", p.server)
+	server, err := net.Dial("tcp", p.currentServer())
 	if err != nil {
 		_ = client.Close()
 		return
@@ -179,7 +193,16 @@ func (p *proxy) serve(client net.Conn) {
 	<-back
 }
 
+// isHandshake reports whether rueidis sends the command when it opens a connection. It opens each of its connections
+// on first use, and picks one at random, so a handshake can precede any request.
+func isHandshake(command []string) bool {
+	return slices.Contains([]string{"HELLO", "CLIENT", "SELECT"}, command[0])
+}
+
 func (p *proxy) decide(command []string) action {
+	if isHandshake(command) {
+		return action{}
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if command[0] != "PING" { // the client sends it at any time

@@ -3,6 +3,7 @@ package redistests_test
 import (
 	"encoding/hex"
 	"errors"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +19,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestMain(m *testing.M) { leaks.VerifyTestMain(m, left) }
+func TestMain(m *testing.M) {
+	// rueidis chooses its number of connections from GOMAXPROCS, and a server has more cores than CI does.
+	runtime.GOMAXPROCS(8)
+	leaks.VerifyTestMain(m, left)
+}
 
 // left ignores the rueidis goroutines that wait a few seconds before closing connections to former cluster nodes.
 var left = goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*clusterClient)._refresh.func2")

@@ -2,10 +2,11 @@ package redistests_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"net"
+	"fmt"
+	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,93 +14,141 @@ import (
 
 	"github.com/redis/rueidis"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	teststores "github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/stores"
+	_ "github.com/idem-go/idem/stores/redis"
 )
 
-// movingAddress leads new connections to one server and leaves open ones alone, as a DNS name does.
-type movingAddress struct {
-	server atomic.Pointer[server]
-}
-
-// dial returns a client with four shared connections, which is the default on four or more cores.
-func (a *movingAddress) dial(t testing.TB, pooled bool) rueidis.Client {
-	t.Helper()
-	o := a.server.Load().options()
-	o.PipelineMultiplex, o.DisableAutoPipelining = 2, pooled
-	o.DialCtxFn = func(ctx context.Context, _ string, d *net.Dialer, _ *tls.Config) (net.Conn, error) {
-		return d.DialContext(ctx, "tcp", a.server.Load().addr())
-	}
-	return dial(t, o)
-}
-
-// demote makes the server a replica of a master that doesn't exist.
-func (s *server) demote() {
-	s.t.Helper()
-	do(s.t, s.dial(), "REPLICAOF", "127.0.0.1", strconv.Itoa(testenv.Port(s.t)))
-}
-
-// claimMany claims 200 new keys, eight at a time, and returns how many claims failed.
-func (b *bundle) claimMany(name string) int64 {
-	var failed atomic.Int64
-	var wg sync.WaitGroup
-	for worker := range 8 {
-		wg.Go(func() {
-			for i := range 25 {
-				if b.tryClaim(claimOf(name+strconv.Itoa(worker*100+i))) != nil {
-					failed.Add(1)
-				}
-			}
+//nolint:paralleltest // GOMAXPROCS applies to the whole process
+func TestStoreOpenedByURLFollowsASwitchoverOnAnyNumberOfCores(t *testing.T) {
+	for _, cores := range []int{1, 2, 8} {
+		t.Run(fmt.Sprint("GOMAXPROCS=", cores), func(t *testing.T) {
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(cores))
+			checkSwitchover(t, func(address string) driver.Driver {
+				store, err := stores.Open(t.Context(), "redis://"+address, stores.Options{})
+				testenv.Must(t, err)
+				t.Cleanup(func() { testenv.Must(t, store.Close()) })
+				return store.Driver
+			})
 		})
 	}
-	wg.Wait()
-	return failed.Load()
 }
 
-func TestStoreFollowsASwitchoverBehindOneAddress(t *testing.T) {
+func TestStoreOnTheProgramsClientFollowsASwitchover(t *testing.T) {
 	t.Parallel()
-	for name, tc := range map[string]struct {
-		pooled bool
-		opts   []idemredis.Option
+	for name, c := range map[string]struct {
+		client rueidis.ClientOption
+		store  []idemredis.Option
 	}{
-		"shared connections":    {},
-		"DisableAutoPipelining": {pooled: true},
-		"WithWaitReplicas":      {opts: []idemredis.Option{idemredis.WithWaitReplicas(1, time.Minute)}},
+		"defaults":              {},
+		"DisableAutoPipelining": {client: rueidis.ClientOption{DisableAutoPipelining: true}},
+		"WithWaitReplicas":      {store: []idemredis.Option{idemredis.WithWaitReplicas(1, patience)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			old, next := spawn(t, "--repl-diskless-sync-delay", "0"), spawn(t, "--repl-diskless-sync-delay", "0")
-			if tc.opts != nil {
-				for _, master := range []*server{old, next} {
-					spawn(t, "--replicaof", "127.0.0.1", strconv.Itoa(master.port))
-				}
-			}
-			var address movingAddress
-			address.server.Store(old)
-			store, err := idemredis.New(address.dial(t, tc.pooled), tc.opts...)
-			testenv.Must(t, err)
-			s := &bundle{Store: store, t: t, prefix: idemredis.DefaultPrefix}
-			if failed := s.claimMany("before"); failed > 0 {
-				t.Fatalf("%d claims failed before the switchover", failed)
-			}
-
-			old.demote()
-			address.server.Store(next)
-			s.claimMany("during")
-			s.claimMany("shortly after") // the first 200 may all fail while the client reconnects
-			if failed := s.claimMany("after"); failed > 0 {
-				t.Errorf("%d claims still failed after the switchover", failed)
-			}
+			checkSwitchover(t, func(address string) driver.Driver {
+				c.client.InitAddress = []string{address}
+				return setupOn(t, dial(t, c.client), c.store...).Store
+			})
 		})
 	}
+}
+
+// checkSwitchover swaps a master and its replica behind one address while callers keep paying.
+func checkSwitchover(t *testing.T, open func(address string) driver.Driver) {
+	t.Helper()
+	replica, master := pair(t)
+	address := proxyOf(t, master.addr())
+	shop := &busyShop{payments: teststores.Operation(t, "payments", open(address.listener.Addr().String()), idem.AtLeastOnce)}
+	testenv.Must(t, shop.payNewOrders(t.Context()))
+
+	switched := make(chan struct{})
+	var load sync.WaitGroup
+	load.Go(func() {
+		for t.Context().Err() == nil {
+			_ = shop.payNewOrders(t.Context()) // these fail while the address leads to a replica
+			select {
+			case <-switched:
+				return
+			case <-time.After(10 * time.Millisecond):
+			}
+		}
+	})
+	master.failOverTo(replica)
+	address.leadTo(replica.addr())
+	close(switched)
+	load.Wait()
+
+	// Each refusal closes one connection at random, so it takes several to replace them all.
+	for range 10 {
+		_ = shop.payNewOrders(t.Context())
+	}
+	if err := shop.payNewOrders(t.Context()); err != nil {
+		t.Fatalf("calls still fail after the switchover: %.300v", err)
+	}
+
+	testenv.Must(t, shop.payments.Drain(t.Context()))
+	shop.charged.Range(func(order, _ any) bool {
+		if err := shop.pay(t.Context(), order.(int64)); err != nil {
+			t.Errorf("the retry of order %d returned %v, want its outcome", order, err)
+		}
+		return true
+	})
+}
+
+// failOverTo makes the replica the master, and returns once s has become its replica.
+func (s *server) failOverTo(replica *server) {
+	s.t.Helper()
+	former, next := s.dial(), replica.dial()
+	do(s.t, next, "CONFIG", "SET", "repl-diskless-sync-delay", "0")
+	do(s.t, former, "FAILOVER")
+	for client, want := range map[rueidis.Client]string{next: "state=online", former: "master_link_status:up"} {
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+			info, err := client.Do(s.t.Context(), client.B().Info().Section("replication").Build()).ToString()
+			if strings.Contains(info, want) {
+				break
+			}
+			if time.Now().After(deadline) {
+				s.t.Fatalf("got %q, %v; want %s", info, err, want)
+			}
+		}
+	}
+}
+
+// busyShop takes payments from 16 callers at once.
+type busyShop struct {
+	payments  *idem.Operation
+	lastOrder atomic.Int64
+	charged   sync.Map
+}
+
+func (s *busyShop) pay(ctx context.Context, order int64) error {
+	return idem.Do(ctx, strconv.FormatInt(order, 10), func(context.Context) error {
+		if _, again := s.charged.LoadOrStore(order, true); again {
+			return errors.New("the order was charged twice")
+		}
+		return nil
+	}, idem.On(s.payments))
+}
+
+func (s *busyShop) payNewOrders(ctx context.Context) error {
+	failures := make([]error, 16)
+	parallel(len(failures), func(caller int) {
+		for range 5 {
+			failures[caller] = errors.Join(failures[caller], s.pay(ctx, s.lastOrder.Add(1)))
+		}
+	})
+	return errors.Join(failures...)
 }
 
 // The replica may be an old master that hasn't received the claim yet.
 func TestReplicaDoesNotSayThatAClaimIsLost(t *testing.T) {
 	t.Parallel()
-	replica := spawn(t)
-	replica.demote()
+	replica := spawn(t, "--replicaof", "127.0.0.1", strconv.Itoa(testenv.Port(t)))
 	open := func() *idemredis.Store { // each refusal closes a connection, so each request gets its own client
 		s, err := idemredis.New(replica.dial())
 		testenv.Must(t, err)
