@@ -3,6 +3,8 @@ package main
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/lostresponse"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 func TestShowSaysWhatARetryReceivesAfterALostResponse(t *testing.T) {
@@ -48,6 +51,23 @@ func TestShowSaysWhatARetryReceivesAfterALostResponse(t *testing.T) {
 				t.Errorf("the retry received %d %s, want 409 %s", status, body, c.code)
 			}
 		})
+	}
+}
+
+func TestShowDoesNotTakeAStoredResponseForALostOne(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{http.StatusOK, http.StatusNoContent, http.StatusPaymentRequired} {
+		s := newEnlistingService(t)
+		protect, err := idemhttp.New(s.op, idemhttp.WithoutPrincipal())
+		testenv.Must(t, err)
+		r := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
+		r.Header.Set("Idempotency-Key", lostresponse.Key)
+		protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).ServeHTTP(httptest.NewRecorder(), r)
+
+		text := s.command("show").stdout
+		if !strings.Contains(text, strconv.Itoa(status)) || strings.Contains(text, "response_omitted") || strings.Contains(text, "outcome_unknown") {
+			t.Errorf("got\n%s\nwant a stored response with status %d", text, status)
+		}
 	}
 }
 

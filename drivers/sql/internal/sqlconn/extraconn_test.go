@@ -80,6 +80,22 @@ func TestConnectionThatIsTooSlowForOneCheckServesTheNext(t *testing.T) {
 	})
 }
 
+func TestSlowDialOutlastsItsCheckInEveryFailover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		check := newCheck(t, &slowConnector{delay: sessionCheckTimeout + time.Second})
+		for failover := range 3 {
+			check()
+			late := check()
+			if late.err != nil {
+				t.Fatalf("failover %d: got %v, want the first check's connection", failover+1, late.err)
+			}
+			late.close()
+			time.Sleep(24 * time.Hour)
+		}
+	})
+}
+
 func TestLateConnectionIsClosedIfNoCheckTakesIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,106 @@
+package sqltest_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/mysql"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/postgres"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// sessionStatements are one server's statements for holding up a session. Those with a verb take a lock's number.
+type sessionStatements struct {
+	server       sqlconn.Server
+	lock, unlock string
+	countWaiters string
+	prepareWait  string
+	wait         func(gate int64) string // doesn't return while another session holds the gate
+}
+
+var postgresSessions = sessionStatements{
+	server:       postgres.Dialect.Server,
+	lock:         "SELECT pg_advisory_lock(%d)",
+	unlock:       "SELECT pg_advisory_unlock(%d)",
+	countWaiters: "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted AND objid = %d",
+	// The server runs a held cursor's query during the commit.
+	prepareWait: "BEGIN; DECLARE held CURSOR WITH HOLD FOR SELECT pg_advisory_lock(%d)",
+	wait:        func(int64) string { return "COMMIT" },
+}
+
+// Holding up a commit on MySQL would stall every other test, but the server lists a commit like any other running statement.
+var mysqlSessions = sessionStatements{
+	server:       mysql.Dialect.Server,
+	lock:         "DO GET_LOCK('idem:%d', 600)",
+	unlock:       "DO RELEASE_LOCK('idem:%d')",
+	countWaiters: "SELECT count(*) FROM information_schema.processlist WHERE state = 'User lock' AND info LIKE '%%idem:%d%%'",
+	wait:         func(gate int64) string { return fmt.Sprintf("DO GET_LOCK('idem:%d', 600)", gate) },
+}
+
+// Ending a commit that waits for a standby would expose writes that a failover can lose.
+func TestOrphanedSessionIsKilledOnlyOnceItIsIdle(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[testenv.Name]sessionStatements{
+		testenv.Postgres: postgresSessions, testenv.MySQL: mysqlSessions, testenv.MariaDB: mysqlSessions,
+	} {
+		t.Run(string(name), func(t *testing.T) {
+			t.Parallel()
+			_, db := stores.SQL(t, name)
+			txLockID, gate := rand.Int64(), int64(rand.Int32())
+			inOrphan, inGatekeeper := openSession(t, db), openSession(t, db)
+			pool := sqlconn.NewPool(sqlconn.Config{DB: db, Server: s.server, Lost: func(error) bool { return false }})
+			killIfIdle := func() (found bool, err error) {
+				c, err := pool.Borrow(t.Context())
+				testenv.Must(t, err)
+				defer c.Release()
+				return s.server.KillIdleSession(t.Context(), c, txLockID)
+			}
+
+			testenv.Must(t, inGatekeeper(fmt.Sprintf(s.lock, gate)))
+			testenv.Must(t, inOrphan(fmt.Sprintf(s.lock, txLockID)))
+			if s.prepareWait != "" {
+				testenv.Must(t, inOrphan(fmt.Sprintf(s.prepareWait, gate)))
+			}
+			ended := make(chan error, 1)
+			go func() { ended <- inOrphan(s.wait(gate)) }()
+			for waiters := 0; waiters == 0 && len(ended) == 0; time.Sleep(5 * time.Millisecond) {
+				testenv.Must(t, db.Get(&waiters, fmt.Sprintf(s.countWaiters, gate)))
+			}
+
+			if found, err := killIfIdle(); !found || err != nil {
+				t.Errorf("got %t, %v; want the busy session to be found", found, err)
+			}
+			testenv.Must(t, inGatekeeper(fmt.Sprintf(s.unlock, gate)))
+			testenv.Must(t, <-ended)
+			testenv.Must(t, inOrphan("BEGIN"))
+
+			for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+				found, err := killIfIdle()
+				if !found && err == nil {
+					break
+				}
+				if time.Now().After(deadline) {
+					t.Fatalf("the idle session still holds its lock (%v)", err)
+				}
+			}
+			if inOrphan("ROLLBACK") == nil {
+				t.Error("the idle session survived")
+			}
+		})
+	}
+}
+
+// openSession returns a function that runs every statement on the same connection.
+func openSession(t *testing.T, db *sqlx.DB) func(statement string) error {
+	t.Helper()
+	conn, err := db.Conn(t.Context())
+	testenv.Must(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return func(statement string) error { return testenv.ErrorOf(conn.ExecContext(t.Context(), statement)) }
+}
