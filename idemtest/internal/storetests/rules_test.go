@@ -159,6 +159,49 @@ var rules = map[string]rule{
 			})
 		},
 	},
+	"don't declare a lost commit reply final": {
+		subtest: "lost_reply_to_COMMIT",
+		finding: "the client was told that the call failed, but its transaction committed",
+		remedy:  "If Commit fails,",
+		build:   payWithClassifier,
+	},
+	"don't declare a failed statement final": {
+		subtest: "outage_before_UPDATE_accounts",
+		finding: "a temporary failure of UPDATE accounts became the call's final outcome",
+		remedy:  "If UPDATE accounts fails unexpectedly,",
+		build:   payWithClassifier,
+	},
+	"don't respond to ErrResultOmitted with a 5xx": {
+		subtest: "lost_reply_to_COMMIT",
+		finding: "the client was told that the call failed, but its transaction committed",
+		remedy:  "Don't report response_omitted or ErrResultOmitted as a failure",
+		build: func(s service, mistaken bool) idemtest.Call {
+			return post(responding(func(ctx context.Context) error {
+				err := idem.Do(ctx, "k-1", s.pay, idem.On(s.payments))
+				if !mistaken && errors.Is(err, idem.ErrResultOmitted) {
+					return nil
+				}
+				return err
+			}))
+		},
+	},
+	"don't commit without a write, unless it's declared optional": {
+		subtest: "outage_before_INSERT_audit",
+		finding: "INSERT audit",
+		remedy:  "roll back instead of committing the rest. If that's harmless, pass a word from the statement to idemtest.IgnoreWrites.",
+		build: func(s service, mistaken bool) idemtest.Call {
+			auditInSavepoint := func(ctx context.Context, tx *sql.Tx) error {
+				err := exec(audit)(ctx, tx)
+				if mistaken && err != nil {
+					return exec("ROLLBACK TO optional")(ctx, tx)
+				}
+				return err
+			}
+			return s.serve(func(ctx context.Context) error {
+				return s.inTx(ctx, s.enlist, withdraw, exec("SAVEPOINT optional"), auditInSavepoint)
+			})
+		},
+	},
 	"don't decline after the commit": {
 		subtest: "outage_before_SELECT_accounts",
 		finding: "the client was told that the call failed, but its transaction committed",
@@ -302,6 +345,19 @@ var rules = map[string]rule{
 			return s.serve(func(ctx context.Context) error { return s.inTx(ctx, first, second, auditIfPossible, withdraw) })
 		},
 	},
+}
+
+// payWithClassifier returns the database's errors unchanged. If it's mistaken, its classifier calls all of them final.
+func payWithClassifier(s service, mistaken bool) idemtest.Call {
+	classifier := idem.WithClassifier(func(err error) idem.FailureKind {
+		if mistaken || errors.Is(err, errDeclined) {
+			return idem.KindDomain
+		}
+		return idem.KindUnknown
+	})
+	return idemtest.Func(func(ctx context.Context) (string, error) {
+		return "paid", idem.Do(ctx, "k-1", s.pay, idem.On(s.payments), classifier)
+	})
 }
 
 func TestHandlerThatBreaksARuleIsToldHowToFixIt(t *testing.T) {
