@@ -33,10 +33,10 @@ func ExampleWrap_replayableErrorClassifierAndPolicy() {
 		idem.Replayable[*CardDeclined]("card_declined"), // errors.As finds it in a replay too
 		idem.WithClassifier(func(err error) idem.FailureKind {
 			var declined *CardDeclined
-			if errors.As(err, &declined) && declined.Code == "try_again" {
-				return idem.KindInfrastructure // transient: a retry runs charge again
+			if errors.As(err, &declined) && declined.Code != "try_again" {
+				return idem.KindDomain // permanent: duplicates receive this error
 			}
-			return idem.KindUnknown // other declines are permanent, and all other errors transient
+			return idem.KindInfrastructure // transient: a retry runs charge again
 		}),
 		idem.WithFailurePolicy(idem.PolicyCache))
 	chargeOnce, _ := idem.Wrap(payments, "charge", idem.KeyOf(func(order string) string { return order }), charge)

@@ -4,21 +4,29 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The output of that example shows that a first call and its duplicate get the same error.
-func TestReadmeHasTheOptionsOfTheExampleOfFailures(t *testing.T) {
+func TestReadmeWrapsTheFunctionThatIsTestedUnderFaults(t *testing.T) {
 	t.Parallel()
-	options := func(path string) string {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, rest, _ := strings.Cut(string(text), "idem.Replayable[")
-		code, _, _ := strings.Cut(rest, "\tidem.WithFailurePolicy(idem.PolicyCache))")
-		return strings.Join(strings.Fields(code), " ")
+	const tested = "../../idemtest/internal/storetests/readme_test.go"
+	source, err := os.ReadFile(tested)
+	testenv.Must(t, err)
+	readme, err := os.ReadFile("../../README.md")
+	testenv.Must(t, err)
+
+	_, section, _ := strings.Cut(string(readme), "## Wrap a function")
+	section, _, _ = strings.Cut(section, "\n## ")
+	snippets := parse([]byte(section)).snippets
+	if len(snippets) != 2 {
+		t.Fatalf("got %d snippets, want the function and its wrapping", len(snippets))
 	}
-	if got, want := options("../../README.md"), options("../../example_policy_test.go"); got != want || got == "" {
-		t.Errorf("the README has the options\n%s\nwant those of example_policy_test.go:\n%s", got, want)
+	for line := range strings.Lines(snippets[0].code + snippets[1].code) {
+		// The test needs a closure and the simulation's store.
+		line = strings.TrimPrefix(strings.TrimSpace(line), "func charge")
+		if !strings.Contains(string(source), line) && !strings.Contains(line, "idemsql.Open") {
+			t.Errorf("the README shows a line that isn't in %s: %s", tested, line)
+		}
 	}
 }
