@@ -195,3 +195,29 @@ func TestOnlyForgettingACommittedKeyRepeatsItsWrites(t *testing.T) {
 	expect(t, "the next request", e.request("ann"), "201")
 	expect(t, "ledger after forgetting", s.ledger(), "ann, ann")
 }
+
+func TestResponseLostWithoutEnlistIsFoundAndMustBeCorrectedBeforeItExpires(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.startEnlistingServer().request("served")
+	e := &enlistingServer{process: s.start()}
+	customerOf := func(r *http.Request) (string, error) { return r.Header.Get("X-Customer"), nil }
+	protect := must(idemhttp.New(e.op("payments", idem.AtLeastOnce, idem.WithOwnTransaction()), idemhttp.WithPrincipal(customerOf)))
+	e.handler = protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.exec("INSERT INTO ledger (entry) VALUES ($1)", r.Header.Get("X-Customer"))
+		w.WriteHeader(http.StatusSwitchingProtocols) // idem sees nothing after this
+	}))
+	e.request("ann")
+	expect(t, "a retry is told that its outcome is unknown", strings.Contains(e.request("ann"), "outcome_unknown"), true)
+
+	find, record := lostResponseCommands(t)
+	find = strings.Replace(find, ".committed", ".outcome.result.Status == 100", 1)
+	fence := strings.TrimSpace(s.runScript(strings.TrimSpace(find) + " | jq .fence"))
+	s.runScript(strings.Replace(record, "FENCE", fence, 1))
+	e.request("uncorrected")
+
+	s.passAndPurge(3 * day)
+	expect(t, "the corrected key", e.request("ann"), `201 {"id":7,"amount":500}`)
+	e.request("uncorrected")
+	expect(t, "ledger", s.ledger(), "served, ann, uncorrected, uncorrected")
+}

@@ -151,3 +151,53 @@ func TestUnchargedOrderWhoseKeyIsTooOldIsPaidOnceUnderANewID(t *testing.T) {
 	expect(t, "ledger", s.ledger(), "credit")
 	expect(t, "charges", s.bank.charges(), "tea")
 }
+
+func TestDeclinedMessageNeedsANewKeyWhileTheProviderRemembersTheOldOne(t *testing.T) {
+	t.Parallel()
+	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
+		t.Helper()
+		p := s.start()
+		handle := must(idemqueue.Handler(p.ordersOp(), "charge", orderAsKey, func(ctx context.Context, _ string) error {
+			_, err := s.payForTea(ctx)
+			if errors.Is(err, errDeclined) {
+				return idem.Permanent(err)
+			}
+			return err
+		}))
+		s.bank.next(decline, none, lostReply)
+		expect(t, "the first delivery", handle(p.ctx, "m1").Action, idemqueue.DeadLetter)
+
+		s.passAndPurge(pause)
+		expect(t, "the requeued message", handle(p.ctx, "m1").Action, idemqueue.DeadLetter)
+		for _, want := range []idemqueue.Action{idemqueue.Retry, idemqueue.Ack, idemqueue.Ack} {
+			expect(t, "the message under a new key", handle(p.ctx, "m1/2").Action, want)
+		}
+		expect(t, "charges", s.bank.charges(), "tea")
+	})
+}
+
+func TestStoredFailureWithStepsCanBeCorrectedToNotRunForTwoDays(t *testing.T) {
+	t.Parallel()
+	for pause, want := range map[time.Duration]struct {
+		charges string
+		unknown []string
+	}{
+		47 * time.Hour: {charges: "tea"},
+		3 * day:        {unknown: []string{queuedTea.Key}},
+	} {
+		t.Run(pause.String(), func(t *testing.T) {
+			t.Parallel()
+			s := newShop(t)
+			_, deliver := s.startOrderConsumer(idem.AtMostOnce)
+			s.bank.next(decline)
+			expect(t, "the first delivery", deliver(queuedTea), idemqueue.DeadLetter)
+
+			s.passAndPurge(pause)
+			s.correctToNotRun(queuedTea.Key)
+			deliver(queuedTea)
+			expect(t, "ledger", s.ledger(), "book")
+			expect(t, "charges", s.bank.charges(), want.charges)
+			expect(t, "unknown outcomes", s.listed("unknown"), want.unknown)
+		})
+	}
+}

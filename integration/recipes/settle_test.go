@@ -155,3 +155,67 @@ func TestDeclineOfAnRPCMustBeRecordedAsItsStatus(t *testing.T) {
 	expect(t, "ledger", s.ledger(), "status, error")
 	expect(t, "charges", s.bank.charges(), "")
 }
+
+// The settler updates the row before it records the outcome, so a crash between the two repeats the update.
+func TestSettlerThatCrashesBooksOnceOnlyIfItChangesAPendingRow(t *testing.T) {
+	t.Parallel()
+	for update, wantLedger := range map[string]string{
+		"INSERT INTO ledger (entry) VALUES ('book')": "book, book",
+		`WITH paid AS (UPDATE payouts SET status = 'paid' WHERE status = 'pending' RETURNING 1)
+		INSERT INTO ledger (entry) SELECT 'book' FROM paid`: "book",
+	} {
+		s := newShop(t)
+		s.exec("CREATE TABLE payouts AS SELECT 'pending' AS status")
+		p := s.start()
+		payouts := p.op("payouts", idem.AtMostOnce)
+		s.bank.next(lostReply)
+		expect(t, "the payout", testenv.ErrorOf(idem.Execute(p.ctx, "p7", s.payForTea, idem.On(payouts))), errTimeout)
+
+		for _, crashes := range []bool{true, false, false} {
+			for unknown, err := range payouts.Unknown(p.ctx) {
+				testenv.Must(t, err)
+				s.exec(update)
+				if !crashes {
+					must(unknown.Resolve(p.ctx, idem.Succeeded("id of tea")))
+				}
+			}
+			s.passAndPurge(3 * day)
+		}
+		expect(t, "ledger", s.ledger(), wantLedger)
+	}
+}
+
+func TestNullForAFunctionWithAResultIsReplayedAsTheZeroValue(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	p := s.start()
+	payouts := idem.On(p.op("payouts", idem.AtMostOnce))
+	s.bank.next(lostReply)
+	expect(t, "the payout", testenv.ErrorOf(idem.Execute(p.ctx, "p7", s.payForTea, payouts)), errTimeout)
+
+	s.resolveKey("p7", "--succeeded", "null")
+	expect(t, "the replayed ID", must(idem.Execute(p.ctx, "p7", s.payForTea, payouts)), "")
+}
+
+func TestRecordedOutcomeIsExtendedByCorrectingItWithALongerRetention(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	p := s.start()
+	payouts := p.op("payouts", idem.AtMostOnce, idem.WithRetention(day))
+	pay := executeOn(payouts, p.fulfill, idem.WithRetention(30*day))
+	for _, order := range []string{"extended", "left"} {
+		s.bank.next(lostReply)
+		expect(t, order, p.send(pay, order), errTimeout)
+		testenv.Must(t, payouts.Resolve(p.ctx, order, idem.Succeeded("id of "+order)))
+	}
+	longer := must(payouts.With(idem.WithRetention(30 * day)))
+	seen, _, err := longer.Inspect(p.ctx, "extended")
+	testenv.Must(t, err)
+	testenv.Must(t, longer.Correct(p.ctx, "extended", idem.Succeeded("id of extended"), idem.IfUnchanged(seen)))
+
+	s.passAndPurge(3 * day)
+	s.bank.forgetKeys()
+	testenv.Must(t, p.send(pay, "extended"))
+	testenv.Must(t, p.send(pay, "left"))
+	expect(t, "charges", s.bank.charges(), "extended, left, left")
+}

@@ -1,5 +1,6 @@
 // Package recipes_test follows the advice that the manual gives in prose, and checks the result in a ledger.
-// It covers the recipes that go around a record, by using a new key, forgetting a key, or supplying an outcome.
+// It covers the recipes that go around a record, by using a new key, forgetting a key, or supplying an outcome,
+// and those that change a key, a scope, a fingerprint, or a stored type in a running service.
 package recipes_test
 
 import (
