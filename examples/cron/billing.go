@@ -59,6 +59,9 @@ func newBiller(store driver.Driver, zone *time.Location, charge chargeFunc) (*bi
 
 // billAll is the cron job. Any number of replicas can run it, as often as they like. Each invoice is its own call
 // rather than a step of this function, so retrying one invoice never repeats another.
+//
+// It doesn't know what another job billed under other keys. If it replaces such a job, leave the current month to
+// that job, or every customer is charged again.
 func (b *biller) billAll(ctx context.Context, now time.Time, customers []string) error {
 	now = now.In(b.zone)
 	var errs []error
@@ -83,6 +86,15 @@ func (b *biller) bill(ctx context.Context, month, customer string, attemptsDue i
 }
 
 // collect charges the card and records the payment, and returns the charge's ID.
+//
+// If the provider is down for longer than keyLifetime, the invoice keeps failing, and neither --not-run nor --failed
+// in idem resolve gets it collected. Ask the provider whether it charged the card. If it didn't, record a decline
+// from code, so that billAll goes on to the next attempt:
+//
+//	err := b.invoices.Resolve(ctx, in.key(), idem.Failed(errDeclined), idem.WithScope("collect"))
+//
+// If that was the last attempt or the month is over, you then have to collect the invoice manually. If the card was
+// charged, insert the payment yourself, and resolve the invoice with idem.Succeeded and the charge's ID instead.
 func (b *biller) collect(ctx context.Context, in invoice) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

@@ -15,6 +15,7 @@ import (
 
 	_ "modernc.org/sqlite"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
@@ -22,7 +23,10 @@ import (
 	"github.com/idem-go/idem/internal/testenv/bubbledb"
 )
 
-var errTimeout = errors.New("the provider did not respond")
+var (
+	errTimeout = errors.New("the provider did not respond")
+	errDown    = errors.New("the provider refused the connection")
+)
 
 func TestMain(m *testing.M) {
 	testenv.UseMemory()
@@ -106,6 +110,49 @@ func TestResumeRecordsAChargeFromTheLastRunOfAMonth(t *testing.T) {
 	})
 }
 
+func TestInvoiceAfterALongOutageIsCollectedOnlyByItsNextAttempt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		faults            []error // one for each attempt
+		outcome           idem.Outcome
+		charged, payments string
+	}{
+		"a recorded decline": {[]error{errDown}, idem.Failed(errDeclined), "bob ann", "2000-01 bob, 2000-01 ann"},
+		"not run":            {[]error{errDown}, idem.NotRun(), "bob", "2000-01 bob"},
+		"another failure":    {[]error{errDown}, idem.Failed(errors.New("canceled")), "bob", "2000-01 bob"},
+		"the last attempt":   {[]error{errDeclined, errDeclined, errDown}, idem.Failed(errDeclined), "bob", "2000-01 bob"},
+		"a recorded charge":  {[]error{errTimeout}, idem.Succeeded("charge-1"), "ann bob", "2000-01 bob"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				f := newFixture(t, time.UTC)
+				f.faults = map[string][]error{"ann": c.faults}
+				runThreeDaysLater := func() error {
+					time.Sleep(3 * 24 * time.Hour)
+					testenv.Must(t, f.invoices.ResumeOnce(t.Context()))
+					return f.billAll(t.Context(), time.Now(), []string{"ann", "bob"})
+				}
+				for range 2 {
+					if runThreeDaysLater() == nil {
+						t.Fatal("got no error, want ann's invoice to be stuck")
+					}
+				}
+
+				stuck := invoice{Month: "2000-01", Customer: "ann", Attempt: len(c.faults)}
+				testenv.Must(t, f.invoices.Resolve(t.Context(), stuck.key(), c.outcome, idem.WithScope("collect")))
+				for range 2 {
+					err := runThreeDaysLater()
+					if isPaid := strings.Contains(c.charged, "ann"); isPaid != (err == nil) {
+						t.Errorf("got the error %v, want one only if ann hasn't paid", err)
+					}
+				}
+				f.want(t, c.charged, c.payments)
+			})
+		})
+	}
+}
+
 // fixture is a biller on SQLite. Its provider acts once for each key, and a timeout comes after the charge.
 type fixture struct {
 	*biller
@@ -137,6 +184,9 @@ func (f *fixture) provider(_ context.Context, key, customer string, _ int64) (st
 	var fault error
 	if next := f.faults[customer]; len(next) > 0 {
 		fault, f.faults[customer] = next[0], next[1:]
+	}
+	if errors.Is(fault, errDown) {
+		return "", errDown
 	}
 	if _, seen := f.replies[key]; !seen {
 		if errors.Is(fault, errDeclined) {
