@@ -21,7 +21,7 @@ func TestCompatibleFingerprintAcceptsEveryRetry(t *testing.T) {
 	t.Parallel()
 	type cartWithCoupon struct {
 		Item, Memo string
-		Coupon     string `json:",omitzero"`
+		Coupon     string `json:"coupon,omitzero"`
 	}
 	wholeCart := idem.WithFingerprint(teaCart)
 	wasTheWholeCart := idem.WithFormerFingerprint(func() idem.ExecuteOption { return wholeCart })
@@ -65,7 +65,7 @@ func TestSagasNewInputFieldNeedsOmitzero(t *testing.T) {
 	type untagged struct{ Item, Memo, Coupon string }
 	type tagged struct {
 		Item, Memo string
-		Coupon     string `json:",omitzero"`
+		Coupon     string `json:"coupon,omitzero"`
 	}
 	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
 		t.Helper()

@@ -53,7 +53,6 @@ func TestSwitchToIdemMustKeepTheKeyThatTheProviderReceived(t *testing.T) {
 func TestSwitchToNewKeepsEveryRecordIncludingStoredOutages(t *testing.T) {
 	t.Parallel()
 	lenient := func(p *process) endpoint {
-		//nolint:staticcheck // the old version has the deprecated defaults
 		orders := must(idem.NewOperation("orders", p.store, idem.AtLeastOnce, declines, idem.WithRetention(30*day), idem.WithLogger(p.log.Logger())))
 		return executeOn(orders, p.fulfill)
 	}
