@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-var errAfterCommit = idem.Transient(errors.New("the mail server is down"))
+var errAfterCommit = errors.New("the mail server is down")
 
 // enlistingService has one key, "pay-42", whose function commits its own transaction.
 type enlistingService struct {

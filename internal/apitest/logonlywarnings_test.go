@@ -35,7 +35,7 @@ func (r *warningRecorder) operation(store *idemsql.Store, g idem.Guarantee, opts
 
 var (
 	warningPattern = regexp.MustCompile(`level=WARN msg="idem: (.*?)" operation=payments key=(\S+) fence=(\d)\d* error=".+"`)
-	errMailDown    = idem.Transient(errors.New("the mail server is down"))
+	errMailDown    = errors.New("the mail server is down")
 )
 
 // warnings describes each line of the log. A fence differs between runs, so it only says whether there's one.

@@ -5,32 +5,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"net"
+	"sync"
+	"syscall"
 
 	"github.com/idem-go/idem/driver"
 )
+
+// errRefused is what a client reports while its server is down. Unlike [driver.ErrBusy], it doesn't promise the engine that
+// nothing was written.
+var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 
 // Store is a store whose first claims fail.
 type Store struct {
 	driver.Driver
 
-	refused int64
-	claims  atomic.Int64
+	limit   int
+	mu      sync.Mutex
+	refused map[driver.Token]bool
 }
 
-// Of returns a store that refuses the given number of claims and then behaves like d.
-func Of(d driver.Driver, claims int) *Store { return &Store{Driver: d, refused: int64(claims)} }
+// Of returns a store that refuses the given number of claims, however often the engine resends them, and then behaves like d.
+func Of(d driver.Driver, claims int) *Store {
+	return &Store{Driver: d, limit: claims, refused: map[driver.Token]bool{}}
+}
 
 // Claim implements [driver.Driver].
 func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	if s.claims.Add(1) <= s.refused {
-		return driver.ClaimResult{}, fmt.Errorf("outage: %w", driver.ErrBusy)
+	if s.refuses(p.Token) {
+		return driver.ClaimResult{}, fmt.Errorf("outage: %w", errRefused)
 	}
 	return s.Driver.Claim(ctx, p)
 }
 
-// Over reports whether the outage is over.
-func (s *Store) Over() bool { return s.claims.Load() > s.refused }
+func (s *Store) refuses(token driver.Token) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.refused) < s.limit {
+		s.refused[token] = true
+	}
+	return s.refused[token]
+}
 
 // Down is a store whose claims always fail, with an error that clients must not see.
 type Down struct{ driver.Driver }

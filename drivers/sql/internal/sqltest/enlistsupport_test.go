@@ -18,7 +18,7 @@ import (
 type till struct{ *bank }
 
 var (
-	errInterrupted = idem.Transient(errors.New("interrupted"))
+	errInterrupted = errors.New("interrupted")
 	errRefused     = idem.Permanent(errors.New("refused"))
 )
 
