@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humachi"
@@ -92,10 +93,11 @@ var adapters = map[string]func(rules.Middleware, handler) http.Handler{
 }
 
 // toFast serves a handler of fasthttp with net/http. Unlike Fiber's adaptor, it passes on the context and the body as
-// they are.
+// they are. Like fasthttp's server, it reuses each request's buffers for a later one.
 func toFast(serve fasthttp.RequestHandler) http.HandlerFunc {
+	contexts := sync.Pool{New: func() any { return new(fasthttp.RequestCtx) }}
 	return func(w http.ResponseWriter, r *http.Request) {
-		var c fasthttp.RequestCtx
+		c := contexts.Get().(*fasthttp.RequestCtx)
 		c.Init(&fasthttp.Request{}, nil, nil)
 		c.SetUserValue("context", r.Context())
 		c.Request.Header.SetMethod(r.Method)
@@ -103,13 +105,18 @@ func toFast(serve fasthttp.RequestHandler) http.HandlerFunc {
 		addAll(r.Header, c.Request.Header.Add)
 		c.Request.SetBodyStream(r.Body, -1)
 
-		serve(&c)
+		serve(c)
 
 		for name, value := range c.Response.Header.All() {
 			w.Header().Add(string(name), string(value))
 		}
 		w.WriteHeader(c.Response.StatusCode())
 		_, _ = w.Write(c.Response.Body())
+
+		c.ResetUserValues()
+		c.Request.Reset()
+		c.Response.Reset()
+		contexts.Put(c)
 	}
 }
 
