@@ -163,7 +163,7 @@ type answer struct {
 	body   string
 }
 
-var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+var client = &http.Client{Transport: &http.Transport{}}
 
 func get(t *testing.T, url string) (answer, error) {
 	t.Helper()

@@ -59,7 +59,8 @@ func newTable(tb testing.TB) *table {
 	}
 }
 
-// emulatorOptions configures a client that retries without pauses.
+// emulatorOptions configures a client that retries without pauses. It has no retry quota, because tests inject enough faults
+// to exhaust it, after which they couldn't predict the number of attempts. See quota_test.go for the default.
 func emulatorOptions(endpoint string) dynamodb.Options {
 	return dynamodb.Options{
 		BaseEndpoint: &endpoint,

@@ -35,8 +35,12 @@ func riverSchema(t *testing.T) (*pgxpool.Pool, *river.Config) {
 	testenv.Must(t, err)
 	t.Cleanup(pool.Close)
 	config := &river.Config{
-		Schema: testenv.UniqueName(), Logger: slog.New(slog.DiscardHandler), Workers: river.NewWorkers(), TestOnly: true,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 1}}, FetchPollInterval: 100 * time.Millisecond,
+		Schema: testenv.UniqueName(), Logger: slog.New(slog.DiscardHandler), Workers: river.NewWorkers(),
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 1}},
+
+		// These settings only shorten waits. TestOnly starts the maintenance services without a random delay.
+		TestOnly:          true,
+		FetchPollInterval: 100 * time.Millisecond,
 	}
 	_, err = pool.Exec(ctx, "CREATE SCHEMA "+config.Schema)
 	testenv.Must(t, err)

@@ -69,7 +69,7 @@ func TestNATSErrors(t *testing.T) {
 	rows["no responders"] = provoked{err, transient}
 	_, err = client.Request("silent", nil, time.Millisecond)
 	rows["timeout"] = provoked{err, transient}
-	_, err = streams.Publish(t.Context(), "nobody", nil, jetstream.WithRetryAttempts(0))
+	_, err = streams.Publish(t.Context(), "nobody", nil)
 	rows["no stream responds"] = provoked{err, transient}
 	_, err = streams.Publish(t.Context(), "orders", nil)
 	rows["full stream"] = provoked{err, transient}
@@ -103,6 +103,7 @@ func TestKafkaErrors(t *testing.T) {
 	for failure, want := range map[*kerr.Error]idem.FailureKind{kerr.NotEnoughReplicas: transient, kerr.InvalidRecord: domain} {
 		brokers := failingKafka(t, failure)
 
+		// By default, franz-go retries forever, so a retriable error would never reach the caller.
 		franz, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 		testenv.Must(t, err)
 		rows["franz-go: "+failure.Message] = provoked{franz.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(), want}
@@ -110,14 +111,13 @@ func TestKafkaErrors(t *testing.T) {
 
 		config := sarama.NewConfig()
 		config.Producer.Return.Successes = true
-		config.Producer.Retry.Max = 0
 		producer, err := sarama.NewSyncProducer(brokers, config)
 		testenv.Must(t, err)
 		rows["sarama: "+failure.Message] = provoked{producer.SendMessages([]*sarama.ProducerMessage{{Topic: "orders"}}), want}
 		testenv.Must(t, producer.Close())
 
 		transport := new(kafka.Transport)
-		writer := kafka.Writer{Addr: kafka.TCP(brokers...), Transport: transport, RequiredAcks: kafka.RequireAll, MaxAttempts: 1, BatchSize: 1}
+		writer := kafka.Writer{Addr: kafka.TCP(brokers...), Transport: transport, RequiredAcks: kafka.RequireAll, WriteBackoffMax: time.Millisecond, BatchSize: 1}
 		rows["kafka-go: "+failure.Message] = provoked{writer.WriteMessages(t.Context(), kafka.Message{Topic: "orders"}), want}
 		testenv.Must(t, writer.Close())
 		transport.CloseIdleConnections()

@@ -34,10 +34,7 @@ func dialHasty(t testing.TB, addr string) rueidis.Client {
 }
 
 func redisOptions(addr string, patience time.Duration) rueidis.ClientOption {
-	return rueidis.ClientOption{
-		InitAddress: []string{addr}, ForceSingleClient: true, DisableCache: true, DisableRetry: true, PipelineMultiplex: -1,
-		ConnWriteTimeout: patience,
-	}
+	return rueidis.ClientOption{InitAddress: []string{addr}, ConnWriteTimeout: patience}
 }
 
 // do returns the error of a command.
@@ -51,7 +48,7 @@ func TestRedisErrors(t *testing.T) {
 	testenv.Must(t, err)
 	ctx, c, key := t.Context(), dialRedis(t, at.Host), name()
 	testenv.Must(t, do(ctx, c, "SET", key, "x", "PX", "60000"))
-	_, dial := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{testenv.Nobody}, ForceSingleClient: true, DisableCache: true})
+	_, dial := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{testenv.Nobody}})
 	rows := table{
 		"connection refused":        {dial, transient},
 		"command for another type":  {do(ctx, c, "LPUSH", key, "x"), bug},
@@ -65,9 +62,9 @@ func TestRedisErrors(t *testing.T) {
 	user := name()
 	testenv.Must(t, do(ctx, c, "ACL", "SETUSER", user, "on", ">secret", "+auth", "+hello", "+client", "~none"))
 	t.Cleanup(func() { _ = do(context.Background(), c, "ACL", "DELUSER", user) })
-	_, wrong := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Host}, Username: user, Password: "x", ForceSingleClient: true, DisableCache: true})
+	_, wrong := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Host}, Username: user, Password: "x"})
 	rows["wrong password"] = provoked{wrong, transient}
-	restricted, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Host}, Username: user, Password: "secret", ForceSingleClient: true, DisableCache: true})
+	restricted, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{at.Host}, Username: user, Password: "secret"})
 	testenv.Must(t, err)
 	defer restricted.Close()
 	rows["permission missing"] = provoked{do(ctx, restricted, "GET", key), transient}

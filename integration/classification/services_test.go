@@ -10,10 +10,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	azure "github.com/Azure/azure-sdk-for-go/sdk/azcore/runtime"
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/plutov/paypal/v4"
 	"github.com/stripe/stripe-go/v85"
@@ -84,15 +87,34 @@ func TestStripeErrors(t *testing.T) {
 	}.check(t)
 }
 
-func createQueue(ctx context.Context, s *httptest.Server) (*sqs.CreateQueueOutput, error) {
-	client := sqs.New(sqs.Options{
+// newSQSClient returns a client with the SDK's default attempts and retry quota, but without its pauses of several seconds.
+func newSQSClient(s *httptest.Server) *sqs.Client {
+	return sqs.New(sqs.Options{
 		Region:       "local",
 		BaseEndpoint: &s.URL,
 		HTTPClient:   s.Client(),
 		Credentials:  aws.AnonymousCredentials{},
-		Retryer:      aws.NopRetryer{},
+		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
+			o.Backoff = retry.BackoffDelayerFunc(func(int, error) (time.Duration, error) { return 0, nil })
+		}),
 	})
-	return client.CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: aws.String("orders")})
+}
+
+func createQueue(ctx context.Context, s *httptest.Server) (*sqs.CreateQueueOutput, error) {
+	return newSQSClient(s).CreateQueue(ctx, &sqs.CreateQueueInput{QueueName: aws.String("orders")})
+}
+
+func TestExhaustedAWSRetryQuotaIsTransient(t *testing.T) {
+	t.Parallel()
+	client := newSQSClient(responds(t, 400, `{"__type":"RequestThrottled"}`))
+	for range retry.DefaultRetryRateTokens {
+		_, err := client.CreateQueue(t.Context(), &sqs.CreateQueueInput{QueueName: aws.String("orders")})
+		if errors.As(err, new(ratelimit.QuotaExceededError)) {
+			table{"quota exhausted": {err, transient}}.check(t)
+			return
+		}
+	}
+	t.Fatal("the client never exhausted its retry quota")
 }
 
 func TestAWSErrors(t *testing.T) {

@@ -71,7 +71,7 @@ func TestHTTPClientErrors(t *testing.T) {
 	}))
 	defer s.Close()
 	defer close(release)
-	client := &http.Client{Timeout: 300 * time.Millisecond, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: 300 * time.Millisecond, Transport: s.Client().Transport}
 	get := func(url string) error {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url, http.NoBody)
 		testenv.Must(t, err)

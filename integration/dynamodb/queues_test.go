@@ -156,8 +156,6 @@ func viaRedisStreams(t *testing.T, op *idem.Operation, fn work) string {
 	t.Helper()
 	options, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
-	options.ForceSingleClient = true
-	options.DisableCache = true
 	client, err := rueidis.NewClient(options)
 	testenv.Must(t, err)
 	defer client.Close()

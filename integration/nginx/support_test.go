@@ -172,7 +172,7 @@ func service(t *testing.T, h http.HandlerFunc) string {
 	return s.Listener.Addr().String()
 }
 
-var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+var client = &http.Client{Transport: &http.Transport{}, Timeout: time.Minute}
 
 type answer struct {
 	status   int

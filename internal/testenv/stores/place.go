@@ -99,10 +99,6 @@ func (p Place) Dial() (Store, error) {
 		return Store{}, err
 	}
 
-	options.ForceSingleClient = true
-	options.DisableCache = true
-	options.PipelineMultiplex = -1
-
 	client, err := rueidis.NewClient(options)
 	if err != nil {
 		return Store{}, err

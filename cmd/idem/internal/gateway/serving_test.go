@@ -54,7 +54,7 @@ func serve(t *testing.T, file string, store driver.Driver, service http.HandlerF
 	return s
 }
 
-var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+var client = &http.Client{Transport: &http.Transport{}, Timeout: time.Minute}
 
 func statusOf(url string) int {
 	res, err := client.Get(url)

@@ -53,9 +53,9 @@ var servers = map[string]server{
 	"mysql/read committed": {backend: testenv.MySQL, driver: "mysql", opts: isolation(sql.LevelReadCommitted)},
 	"mysql/serializable":   {backend: testenv.MySQL, driver: "mysql", opts: isolation(sql.LevelSerializable)},
 	"mysql/found rows": {
-		backend: testenv.MySQL, driver: "mysql", params: "&clientFoundRows=true&loc=Local&time_zone=%27%2B09%3A00%27",
+		backend: testenv.MySQL, driver: "mysql", params: "&clientFoundRows=true&parseTime=true&loc=Local&time_zone=%27%2B09%3A00%27",
 	},
-	"mysql/interpolated": {backend: testenv.MySQL, driver: "mysql", params: "&interpolateParams=true&parseTime=false"},
+	"mysql/interpolated": {backend: testenv.MySQL, driver: "mysql", params: "&interpolateParams=true"},
 	"mariadb":            {backend: testenv.MariaDB, driver: "mysql"},
 	"mariadb/found rows": {backend: testenv.MariaDB, driver: "mysql", params: "&clientFoundRows=true"},
 }
@@ -80,7 +80,8 @@ var tables atomic.Int64
 // open creates a table, and returns a store that uses it. The table is dropped when the test ends.
 func (s server) open(t testing.TB, opts ...idemsql.Option) *bundle {
 	t.Helper()
-	dsn := testenv.Backend(t, s.backend) + s.params
+	// Restore the MySQL client's default, which the DSN from scripts/services overrides.
+	dsn := strings.Replace(testenv.Backend(t, s.backend), "parseTime=true", "parseTime=false", 1) + s.params
 	table := fmt.Sprintf("idem_test_%s_%d", strings.ToLower(newID()[:8]), tables.Add(1))
 	b := s.openTable(t, dsn, table, opts...)
 	testenv.Must(t, b.Migrate(t.Context()))

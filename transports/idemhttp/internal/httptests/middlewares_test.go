@@ -113,7 +113,7 @@ func TestProxiedResponseIsReplayed(t *testing.T) {
 	testenv.Must(t, err)
 	v := onMemory.Serve(t)
 	proxy := httputil.NewSingleHostReverseProxy(u)
-	proxy.Transport = &http.Transport{DisableKeepAlives: true}
+	proxy.Transport = backend.Client().Transport
 	v.Handler = proxy.ServeHTTP
 	for _, replayed := range []string{"", "true"} {
 		if a := v.Send(rules.Request{Key: "k"}); a.Body != body || a.Header.Get("Idempotency-Replayed") != replayed {

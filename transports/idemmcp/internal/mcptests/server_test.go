@@ -131,7 +131,11 @@ func (s *paymentServer) start(t *testing.T) *mcp.ClientSession {
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	address, err := bufio.NewReader(out).ReadString('\n')
 	testenv.Must(t, err)
-	return connect(t, overHTTP("http://"+strings.TrimSpace(address)))
+
+	// Tests kill this server and start the next one on another port, so reconnecting would only delay the error.
+	transport := overHTTP("http://" + strings.TrimSpace(address))
+	transport.MaxRetries = -1
+	return connect(t, transport)
 }
 
 // newDatabase creates a database with a table of effects. It returns the address, and a function

@@ -45,9 +45,8 @@ func serve(t *testing.T, server *mcp.Server) *mcp.ClientSession {
 	return connect(t, overHTTP(listen(t, server)))
 }
 
-// overHTTP returns a transport that does not reconnect after its server has died.
 func overHTTP(url string) *mcp.StreamableClientTransport {
-	return &mcp.StreamableClientTransport{Endpoint: url, MaxRetries: -1, DisableStandaloneSSE: true}
+	return &mcp.StreamableClientTransport{Endpoint: url}
 }
 
 func connect(t *testing.T, transport mcp.Transport) *mcp.ClientSession {

@@ -24,7 +24,6 @@ func open(t *testing.T) idemstreams.Consumer {
 	t.Helper()
 	o, err := rueidis.ParseURL(testenv.Backend(t, testenv.Redis))
 	testenv.Must(t, err)
-	o.ForceSingleClient, o.DisableCache = true, true
 	client, err := rueidis.NewClient(o)
 	testenv.Must(t, err)
 	c := idemstreams.Consumer{Client: client, Stream: testenv.UniqueName(), Group: "billing", Name: "one", Idle: 100 * time.Millisecond}
@@ -177,7 +176,7 @@ func private(t *testing.T) idemstreams.Consumer {
 		}
 	}
 
-	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:" + port}, DisableCache: true})
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:" + port}})
 	testenv.Must(t, err)
 	t.Cleanup(client.Close)
 	return idemstreams.Consumer{Client: client, Stream: "orders", Group: "billing", Name: "one", Dead: "dead", Idle: time.Millisecond}
