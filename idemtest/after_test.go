@@ -38,7 +38,7 @@ func TestMessageThatIsRetriedForEverIsFound(t *testing.T) {
 	t.Parallel()
 	for failure, want := range map[error]bool{errRefused: true, idem.Permanent(errRefused): false} {
 		got := plainReport(t, func(p *Process) Call {
-			handle, err := idemqueue.Handler(p.Operation("orders", idem.ExactlyOnce), "book", orderKey, func(context.Context, string) error { return failure })
+			handle, err := idemqueue.Handler(quietOperation(p, "orders", idem.ExactlyOnce), "book", orderKey, func(context.Context, string) error { return failure })
 			p.Must(err)
 			return Message(handle, "order-7")
 		}, WantFailure())
@@ -52,7 +52,7 @@ func TestErrorThatAFunctionOfLaterSwallowsIsNamed(t *testing.T) {
 	t.Parallel()
 	got := reports(t, func(p *Process) Call {
 		publish := p.Effect("publish", After(), Keyed())
-		events := p.Operation("events", idem.AtLeastOnce)
+		events := quietOperation(p, "events", idem.AtLeastOnce)
 		announce, err := idem.Later(events, "publish", orderKey, func(ctx context.Context, _ string) error {
 			_, _ = send(ctx, publish)
 			return nil
@@ -70,7 +70,7 @@ func TestLaterWithoutResumeIsFound(t *testing.T) {
 	t.Parallel()
 	got := reports(t, func(p *Process) Call {
 		publish := p.Effect("publish", After(), Keyed())
-		announce, err := idem.Later(p.Operation("events", idem.AtLeastOnce), "publish", orderKey, func(ctx context.Context, _ string) error {
+		announce, err := idem.Later(quietOperation(p, "events", idem.AtLeastOnce), "publish", orderKey, func(ctx context.Context, _ string) error {
 			_, err := send(ctx, publish)
 			return err
 		})
@@ -86,7 +86,7 @@ func TestLaterWithoutResumeIsFound(t *testing.T) {
 func mailing(g idem.Guarantee) func(*Process) Call {
 	return func(p *Process) Call {
 		mail := p.Effect("mail", After())
-		events, mails := p.Operation("events", idem.AtLeastOnce), p.Operation("mails", g)
+		events, mails := quietOperation(p, "events", idem.AtLeastOnce), quietOperation(p, "mails", g)
 		announce, err := idem.Later(events, "announce", orderKey, func(ctx context.Context, order string) error {
 			return idem.Do(ctx, order, func(ctx context.Context) error { return testenv.ErrorOf(mail.Do(ctx, "")) }, idem.On(mails))
 		})

@@ -111,7 +111,7 @@ func TestCallThatTestsNothingIsRefused(t *testing.T) {
 func TestTimelineSaysWhyATransactionIsRolledBack(t *testing.T) {
 	t.Parallel()
 	c, err := newConfig(func(p *Process) Call {
-		ledger := p.Operation("ledger", idem.ExactlyOnce, idem.Strict())
+		ledger := quietOperation(p, "ledger", idem.ExactlyOnce)
 		return Do(func(ctx context.Context) error {
 			return idem.Do(ctx, "order-7", func(context.Context) error { return errors.New("no such customer") }, idem.On(ledger))
 		})

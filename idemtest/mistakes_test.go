@@ -33,8 +33,16 @@ func step(ctx context.Context, e *Effect) (string, error) {
 	return idem.Step(ctx, e.name, func(ctx context.Context) (string, error) { return send(ctx, e) })
 }
 
+// quietOperation creates an operation on the process's store that logs nothing, unless opts has a logger.
+func quietOperation(p *Process, alias idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	quiet := idem.WithLogger(slog.New(slog.DiscardHandler))
+	op, err := idem.New(alias, p.Store(), g, append([]idem.OperationOption{quiet}, opts...)...)
+	p.Must(err)
+	return op
+}
+
 func execute(p *Process, g idem.Guarantee, fn func(context.Context) (string, error), opts ...idem.OperationOption) Call {
-	op := p.Operation("payments", g, opts...)
+	op := quietOperation(p, "payments", g, opts...)
 	return Func(func(ctx context.Context) (string, error) { return idem.Execute(ctx, "order-7", fn, idem.On(op)) })
 }
 
@@ -60,7 +68,7 @@ func booking(p *Process, then func(context.Context) error) Call {
 
 // later returns a function of idem.Later that has the effect.
 func later(p *Process, e *Effect) func(context.Context, string) error {
-	events := p.Operation("events", idem.AtLeastOnce)
+	events := quietOperation(p, "events", idem.AtLeastOnce)
 	p.Resume(events)
 	announce, err := idem.Later(events, e.name, orderKey, func(ctx context.Context, _ string) error {
 		_, err := send(ctx, e)
@@ -130,13 +138,15 @@ var mistakes = map[string]mistake{
 	}},
 	"timeout turned into text": {"timeout after charge", "failed permanently, but charge", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", Keyed())
-		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+		op := p.Operation("payments", idem.AtLeastOnce) // only the deprecated defaults store an undeclared error
+		pay := func(ctx context.Context) (string, error) {
 			id, err := send(ctx, charge)
 			if err != nil && faulty {
 				return "", errors.New("the payment has failed")
 			}
 			return id, err
-		})
+		}
+		return Func(func(ctx context.Context) (string, error) { return idem.Execute(ctx, "order-7", pay, idem.On(op)) })
 	}},
 	"own retry under AtMostOnce": {"timeout after wire", "wire happened 2 times", func(p *Process, faulty bool) Call {
 		wire := p.Effect("wire")
@@ -156,7 +166,7 @@ var mistakes = map[string]mistake{
 					return idem.Succeeded(id), nil
 				}
 				return idem.NotRun(), nil
-			}))
+			}), idem.WithReconcileAfter(0))
 	}},
 	"look before acting": {"pause before charge", "charge happened 2 times", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", keyedUnless(faulty)...)
@@ -177,7 +187,7 @@ var mistakes = map[string]mistake{
 		})
 	}},
 	"effect after the call": {"crash after record", "succeeded without mail", func(p *Process, faulty bool) Call {
-		op, mail := p.Operation("orders", idem.AtLeastOnce), p.Effect("mail", Keyed())
+		op, mail := quietOperation(p, "orders", idem.AtLeastOnce), p.Effect("mail", Keyed())
 		return Do(func(ctx context.Context) error {
 			res, err := idem.ExecuteResult(ctx, "order-7", func(context.Context) (int, error) { return 7, nil }, idem.On(op))
 			if err == nil && (res.Ran || !faulty) {
@@ -187,7 +197,7 @@ var mistakes = map[string]mistake{
 		})
 	}},
 	"result in a captured variable": {"crash before claim", "a replay differs", func(p *Process, faulty bool) Call {
-		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
+		op, charge := quietOperation(p, "payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
 		return Func(func(ctx context.Context) (captured string, err error) {
 			returned, err := idem.Execute(ctx, "order-7", func(ctx context.Context) (_ string, err error) {
 				captured, err = send(ctx, charge)
@@ -201,7 +211,7 @@ var mistakes = map[string]mistake{
 	}},
 	"HTTP 400 for a timeout": {"timeout after charge", "failed permanently, but charge", func(p *Process, faulty bool) Call {
 		charge := p.Effect("charge", Keyed())
-		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
+		protect, err := idemhttp.New(quietOperation(p, "payments", idem.AtLeastOnce), idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
 		p.Must(err)
 		r := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
 		r.Header.Set("Idempotency-Key", "order-7")
@@ -218,7 +228,7 @@ var mistakes = map[string]mistake{
 	}},
 	"message in progress is acknowledged": {"duplicate before debit", "succeeded without debit", func(p *Process, faulty bool) Call {
 		debit := p.Effect("debit", Transactional())
-		op := p.Operation("orders", idem.ExactlyOnce)
+		op := quietOperation(p, "orders", idem.ExactlyOnce)
 		book := func(ctx context.Context, _ string) error {
 			_, err := send(ctx, debit)
 			return err
@@ -292,7 +302,7 @@ var mistakes = map[string]mistake{
 	}},
 	"booking that needs the client": {"crash after charge and abandon", "book was lost", func(p *Process, faulty bool) Call {
 		charge, book := p.Effect("charge", Keyed()), p.Effect("book", After("charge"), Transactional())
-		payments, bookings := p.Operation("payments", idem.AtLeastOnce, idem.WithWait(hangTimeout)), p.Operation("bookings", idem.ExactlyOnce)
+		payments, bookings := quietOperation(p, "payments", idem.AtLeastOnce, idem.WithWait(hangTimeout)), quietOperation(p, "bookings", idem.ExactlyOnce)
 		var opts []idem.WrapOption
 		if !faulty {
 			opts = append(opts, idem.Resumable())
@@ -322,7 +332,7 @@ var mistakes = map[string]mistake{
 	}},
 	"resumed function needs its caller": {"crash after charge and resume", "Resume did not finish", func(p *Process, faulty bool) Call {
 		type sessionKey struct{}
-		op := p.Operation("payments", idem.AtLeastOnce)
+		op := quietOperation(p, "payments", idem.AtLeastOnce)
 		charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", Keyed())
 		pay, err := idem.Wrap(op, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
 			if faulty && ctx.Value(sessionKey{}) == nil {

@@ -41,7 +41,7 @@ func TestJobIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
 	s := faultSchedule{first: faultInjection{Crash, "before publish"}, resumeBeforeRetry: true, second: faultInjection{Crash, "before claim of publish"}}
 	onlyInFirstAttempt := func(p *Process) Call {
 		publish := p.Effect("publish", After(), Keyed())
-		events := p.Operation("events", idem.AtLeastOnce)
+		events := quietOperation(p, "events", idem.AtLeastOnce)
 		p.Resume(events)
 		announce, err := idem.Later(events, "publish", orderKey, func(ctx context.Context, _ string) error {
 			if run, _ := idem.FromContext(ctx); run.Number() > 1 {
@@ -61,6 +61,7 @@ func TestCallThatWaitsForItsCallerIsNotResumed(t *testing.T) {
 	t.Parallel()
 	runs := 0
 	c, err := newConfig(func(p *Process) Call {
+		// Only the deprecated defaults assume that errRefused is permanent, and leave the call to its caller.
 		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
 		p.Resume(op)
 		pay, err := idem.Wrap(op, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
@@ -110,7 +111,7 @@ func TestLostReplyOfTheStoreIsNoDifferingReplay(t *testing.T) {
 // mailingAfterTheCall sends a mail after each call. answer makes the response from the error of the mail.
 func mailingAfterTheCall(answer func(p *Process, err error) (string, error)) func(*Process) Call {
 	return func(p *Process) Call {
-		op, mail := p.Operation("orders", idem.AtLeastOnce), p.Effect("mail", Keyed())
+		op, mail := quietOperation(p, "orders", idem.AtLeastOnce), p.Effect("mail", Keyed())
 		return Func(func(ctx context.Context) (string, error) {
 			if err := idem.Do(ctx, "order-7", func(context.Context) error { return nil }, idem.On(op)); err != nil {
 				return "", err

@@ -74,7 +74,7 @@ func TestEffectOfAnOperationOnAnotherStoreFailsTheTest(t *testing.T) {
 func TestCancelReachesAHandlerBehindAServerAtItsPoint(t *testing.T) {
 	t.Parallel()
 	got := reports(t, func(p *Process) Call {
-		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
+		op, charge := quietOperation(p, "payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
 		handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			res, err := idem.ExecuteResult(r.Context(), "order-7", func(ctx context.Context) (bool, error) {
 				_, err := send(ctx, charge)
@@ -111,7 +111,7 @@ func TestWarningOfVerifyIsLoggedOnceForAllSchedules(t *testing.T) { //nolint:tpa
 	t.Parallel()
 	var logged testenv.Log
 	Explore(t, func(p *Process) Call {
-		op := p.Operation("payments", idem.AtLeastOnce, idem.WithLogger(logged.Logger()))
+		op := quietOperation(p, "payments", idem.AtLeastOnce, idem.WithLogger(logged.Logger()))
 		p.Must(op.Verify(t.Context()))
 		return Do(func(ctx context.Context) error {
 			return idem.Do(ctx, "order-7", func(context.Context) error { return nil }, idem.On(op))

@@ -23,7 +23,8 @@ func TestCallsInATransactionOfTheApplicationSurviveEveryFault(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		op := p.Operation("transfers", idem.ExactlyOnce)
+		op, err := idem.New("transfers", p.Store(), idem.ExactlyOnce)
+		p.Must(err)
 		book := func(ctx context.Context, name string) (string, error) {
 			effect := p.Effect(name, idemtest.Transactional())
 			return idem.Execute(ctx, name, func(ctx context.Context) (string, error) { return effect.Do(ctx, "") }, idem.On(op))

@@ -104,14 +104,14 @@ func TestEnlistedTransactionCommitsOnceWithItsJobBehindEveryDoor(t *testing.T) {
 
 			idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 				book := book
-				emails, email := p.Operation("emails", idem.AtLeastOnce), p.Effect("email", idemtest.MayRepeat(), idemtest.After())
+				emails, email := quietOperation(p, "emails", idem.AtLeastOnce), p.Effect("email", idemtest.MayRepeat(), idemtest.After())
 				send, err := idem.Later(emails, "send", idem.KeyOf(itself), func(ctx context.Context, _ string) error {
 					return testenv.ErrorOf(email.Do(ctx, ""))
 				})
 				p.Must(err)
 				p.Resume(emails)
 
-				return through(p, p.Operation("orders", idem.AtLeastOnce, idem.WithOwnTransaction()), func(ctx context.Context) error {
+				return through(p, quietOperation(p, "orders", idem.AtLeastOnce, idem.WithOwnTransaction()), func(ctx context.Context) error {
 					return book.add(ctx, func(ctx context.Context) error { return send(ctx, key) })
 				})
 			}, newStore, oneOrder)

@@ -35,7 +35,7 @@ func TestRightProgramPassesBehindEveryDoor(t *testing.T) {
 			t.Run(name+"/"+doorName, func(t *testing.T) {
 				t.Parallel()
 				idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-					return through(p, p.Operation("orders", program.guarantee), program.build(p, faulty))
+					return through(p, quietOperation(p, "orders", program.guarantee), program.build(p, faulty))
 				}, program.options...)
 			})
 		}

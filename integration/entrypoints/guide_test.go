@@ -19,7 +19,9 @@ func TestFiberChargesOnce(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		charge := p.Effect("charge", idemtest.Keyed())
-		protect, err := idemhttp.New(p.Operation("payments", idem.AtLeastOnce, idem.Strict()), idemhttp.WithoutPrincipal())
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce)
+		p.Must(err)
+		protect, err := idemhttp.New(payments, idemhttp.WithoutPrincipal())
 		p.Must(err)
 
 		app := fiber.New()

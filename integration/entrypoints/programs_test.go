@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -41,7 +42,7 @@ func sendUnless(faulty bool, e *idemtest.Effect) work {
 
 // later returns work that stores a call of fn with idem.Later.
 func later(p *idemtest.Process, fn work) work {
-	events := p.Operation("events", idem.AtLeastOnce)
+	events := quietOperation(p, "events", idem.AtLeastOnce)
 	p.Resume(events)
 	announce, err := idem.Later(events, "announce", idem.KeyOf(itself), func(ctx context.Context, _ string) error { return fn(ctx) })
 	p.Must(err)
@@ -152,4 +153,12 @@ var programs = map[string]program{
 			})
 		},
 	},
+}
+
+// quietOperation creates an operation on the process's store that logs nothing, unless opts has a logger.
+func quietOperation(p *idemtest.Process, alias idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
+	quiet := idem.WithLogger(slog.New(slog.DiscardHandler))
+	op, err := idem.New(alias, p.Store(), g, append([]idem.OperationOption{quiet}, opts...)...)
+	p.Must(err)
+	return op
 }

@@ -27,7 +27,8 @@ func TestTransactionalEffectCountsAsAUseOfTheTransaction(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		op := p.Operation("deposits", idem.ExactlyOnce, observer)
+		op, err := idem.New("deposits", p.Store(), idem.ExactlyOnce, observer)
+		p.Must(err)
 		book := p.Effect("book", idemtest.Transactional())
 		return idemtest.Func(func(ctx context.Context) (string, error) {
 			return idem.Execute(ctx, "k", func(ctx context.Context) (string, error) { return book.Do(ctx, "") }, idem.On(op))
@@ -50,7 +51,8 @@ func TestEffectIsRolledBackWithTheTransactionOfTheService(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		op := p.Operation("transfers", idem.ExactlyOnce)
+		op, err := idem.New("transfers", p.Store(), idem.ExactlyOnce)
+		p.Must(err)
 		return idemtest.Do(func(ctx context.Context) error {
 			tx, err := db.BeginTxx(ctx, nil)
 			if err != nil {
