@@ -143,7 +143,7 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 	}
 	op, err := idem.NewOperation(idem.Alias(alias), store, guarantee, slices.Concat(classifier, b.commonOptions, b.optionsByAlias[alias], opts)...)
 	// A configuration that sets storedFailures has chosen its behavior.
-	if err == nil && o.StoredFailures == "" {
+	if err == nil && strings.TrimSpace(o.StoredFailures) == "" {
 		warnUnlessStrict(ctx, op)
 	}
 	return op, err
@@ -152,11 +152,18 @@ func (b *builder) operation(ctx context.Context, alias string) (*idem.Operation,
 // warnUnlessStrict asks the operation rather than the configuration, because the program may have passed
 // [idem.Strict] itself.
 func warnUnlessStrict(ctx context.Context, op *idem.Operation) {
-	if b := bridge.Of(op); !b.IsStrict() {
-		b.Logger().WarnContext(ctx, "idemconfig: operation is not strict, so an outage can be stored as a final outcome",
-			"operation", op.Alias(), "hint", "set strict to true; in a running service, first follow "+
-				"https://github.com/idem-go/idem/blob/main/docs/reference/guarantees.md#programs-that-call-newoperation")
+	internals := bridge.Of(op)
+	if internals.IsStrict() {
+		return
 	}
+
+	message := "idemconfig: operation is not strict, so by default an outage can be stored as a final outcome"
+	if op.Guarantee() == idem.ExactlyOnce { // it stores no failures
+		message = "idemconfig: operation is not strict, so it accepts unsafe patterns, such as keys that customers share"
+	}
+	const hint = "set strict to true; in a running service, earlier calls can run again unless you first follow " +
+		"https://github.com/idem-go/idem/blob/main/docs/reference/guarantees.md#programs-that-call-newoperation"
+	internals.Logger().WarnContext(ctx, message, "operation", op.Alias(), "hint", hint)
 }
 
 // openStore opens each address once, so that nested ExactlyOnce calls share a transaction.
