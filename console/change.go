@@ -155,18 +155,21 @@ func (h *handler) confirmationPage(r *http.Request, f changeForm, finding admin.
 		return h.refusalPage(r, f, http.StatusConflict, err)
 	}
 	failsRequest := f.Action == actionFailed && h.store.IsRequest(r.Context(), record.Stored)
+	warnings := record.Warnings(finding, failsRequest)
+	if failsRequest {
+		warnings = append(warnings, admin.FailedRequestWarning)
+	}
 	return response{template: "confirm", title: "Confirm this change", data: confirmation{
-		Record: record, Form: f, User: user, FailsRequest: failsRequest,
+		Record: record, Form: f, User: user, Warnings: warnings,
 	}}, nil
 }
 
 // confirmation contains the data for the confirmation page.
 type confirmation struct {
-	Record admin.Record
-	Form   changeForm
-	User   string
-
-	FailsRequest bool // the form records a function's failure for an HTTP request, whose client needs a response
+	Record   admin.Record
+	Form     changeForm
+	User     string
+	Warnings []string
 }
 
 // refusalPage shows the current record, and why it was not changed.

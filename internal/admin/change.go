@@ -41,6 +41,7 @@ type Finding struct {
 
 	result              []byte // the JSON in outcome, or nil if the finding isn't a result
 	isResponse          bool
+	isFailure           bool
 	skipResultKindCheck bool
 }
 
@@ -65,7 +66,7 @@ func FoundSuccess(result []byte) (Finding, error) {
 
 // FoundFailure declares that the function failed. Duplicates receive an *idem.ReplayedError with the given message.
 func FoundFailure(text string) Finding {
-	return Finding{description: "failed", action: driver.ResolveCompleted, outcome: outcome.FailureFromOperator(text)}
+	return Finding{description: "failed", action: driver.ResolveCompleted, outcome: outcome.FailureFromOperator(text), isFailure: true}
 }
 
 // FoundNotRun declares that the function had no effect, so the next call runs it.

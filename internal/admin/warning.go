@@ -1,5 +1,37 @@
 package admin
 
+import "github.com/idem-go/idem/driver"
+
+// FailedRequestWarning is for an operator who is about to record a [FoundFailure] for an HTTP request.
+const FailedRequestWarning = "This key belongs to an HTTP request, so its client receives a 500 unless your service renders the error. " +
+	"Record the real response instead."
+
+const (
+	unrecognizedFailureWarning = "Your code won't recognize this failure as a decline, so a saga that made this call won't release its funds, " +
+		"and a gRPC client receives UNKNOWN. To record a decline, call Operation.Resolve or Correct from your code."
+	compensatedWarning = "If the function compensated, for example by releasing reserved funds, its next run can pay without them."
+)
+
+// Warnings describes what can go wrong if an operator records f. If failsRequest is true, the caller shows
+// [FailedRequestWarning], which replaces the usual warning about a failure.
+func (r Record) Warnings(f Finding, failsRequest bool) []string {
+	var warnings []string
+	if lost := r.EndWarning(); f.Ends() && lost != "" {
+		warnings = append(warnings, lost)
+	}
+
+	isJob := r.Function() != "" // no caller receives a job's failure
+	if f.isFailure && !failsRequest && !isJob {
+		warnings = append(warnings, unrecognizedFailureWarning)
+	}
+
+	mayHaveCompensated := r.Status.Ended() || r.Status == Unknown && len(r.Steps) > 0
+	if f.action == driver.ResolveNotRun && mayHaveCompensated {
+		warnings = append(warnings, compensatedWarning)
+	}
+	return warnings
+}
+
 // isPartlyDone reports whether the record's function started and still has to be finished.
 func (r Record) isPartlyDone() bool {
 	return !r.OnlyCopy() && (r.Status == Unfinished || r.Status.Open() && len(r.Steps) > 0)
@@ -15,7 +47,8 @@ func (r Record) EndWarning() string {
 	case r.Committed():
 		return "This key's transaction committed, so the outcome must match what it wrote. A client that receives a failure may pay again."
 	case r.isPartlyDone():
-		return "The function is unfinished. Its remaining steps will never run, and nothing undoes the finished ones, such as a reservation."
+		return "The function is unfinished. Its remaining steps will never run, and nothing undoes the finished ones, such as a reservation. " +
+			"Check your own tables before you finish it, because a StepOn that committed just before a crash isn't listed."
 	}
 	return ""
 }

@@ -1,37 +1,34 @@
 package consoletests_test
 
 import (
-	"context"
-	"errors"
-	"strings"
 	"testing"
 
-	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
-	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestConfirmationSaysThatFinishedStepsAreNotUndone(t *testing.T) {
+func TestConfirmationWarnsOnlyOfTheChosenActionsRiskToReservedFunds(t *testing.T) {
 	t.Parallel()
-	d := stores.Memory(t)
-	down := idem.Transient(errors.New("the provider is down"))
-	op := stores.Operation(t, "payouts", d, idem.AtLeastOnce)
-	payOut, err := idem.Wrap(op, "pay out", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
-		_, err := idem.Step(ctx, "reserve", func(context.Context) (int, error) { return 500, nil })
-		return 0, errors.Join(err, down)
-	}, idem.Resumable())
-	testenv.Must(t, err)
-	if _, err := payOut(t.Context(), "payout"); !errors.Is(err, down) {
-		t.Fatalf("got %v, want %v", err, down)
-	}
-
+	const unrecognized, compensated = "won't release its funds", "can pay without them"
+	op, d := payments(t)
+	lose(t, op, "pay-lost")
+	pay(t, op, "pay-done", nil)
 	s := open(t, d, console.WithActions(ann))
-	record := pageOf(t, s, "payout")
-	for action, warns := range map[string]bool{"failed": true, "forget": true, "not-run": false} {
-		p := s.post("change?"+record.url.RawQuery, record.form("action", action, "failure", "given up", "why", "test"))
-		if !p.says("Confirm this change") || p.says("such as a reservation") != warns {
-			t.Errorf("%s: want a confirmation with a warning: %t, but got %s", action, warns, p.body)
+
+	for _, c := range []struct{ key, action, want string }{
+		{"pay-lost", "failed", unrecognized},
+		{"pay-lost", "succeeded", ""},
+		{"pay-lost", "not-run", ""},
+		{"pay-done", "failed", unrecognized},
+		{"pay-done", "not-run", compensated},
+		{"pay-done", "forget", ""},
+	} {
+		link := s.get("records").linkTo(t, c.key)
+		form := s.get(link).form("action", c.action, "failure", "declined", "result", "1", "why", "ticket 7")
+		confirmation := s.post("change"+link[len("record"):], form)
+		for _, warning := range []string{unrecognized, compensated} {
+			if !confirmation.says("Confirm this change") || confirmation.says(warning) != (warning == c.want) {
+				t.Errorf("%s as %s: want a confirmation with only the warning %q, but got %s", c.key, c.action, c.want, confirmation.body)
+			}
 		}
 	}
 }
