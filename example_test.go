@@ -77,7 +77,7 @@ func ExampleWithFingerprint() {
 	}
 	// Output:
 	// <nil>
-	// idem: payments "order-7": the key was used for another request: the fingerprints differ; use a new key for each new request, and keep retries unchanged
+	// idem: payments "order-7": the key was used for another request: the fingerprints differ; use a new key for each new request, and keep retries unchanged, because a retry with a new key runs again
 }
 
 // A registry collects a program's operations so that calls can select one by name. Calls without a name use
@@ -261,9 +261,10 @@ func ExampleWithClassifier() {
 	// the account is frozen
 }
 
-// Outcomes are encrypted before they're stored. To rotate the encryption key, put the new one first, and
-// keep the old one until all the outcomes it encrypted have expired. Without the old key, a call can't read
-// the outcome, but it doesn't run the function again.
+// Outcomes are encrypted before they're stored. To rotate the encryption key, add the new one second,
+// and move it to the front once every process has it. Keep the old one until all the outcomes it
+// encrypted have expired. Without the old key, a call can't read the outcome, but it doesn't run the
+// function again.
 func ExampleWithTransforms() {
 	october := aead.Key{ID: "2026-10", Secret: bytes.Repeat([]byte{1}, aead.SecretSize)} // use random secrets
 	november := aead.Key{ID: "2026-11", Secret: bytes.Repeat([]byte{2}, aead.SecretSize)}

@@ -79,7 +79,8 @@ const (
 	// releases the key so that the next call runs the function.
 	PolicyCache = FailurePolicy(engine.PolicyCache)
 	// PolicyRelease releases the key after any failure so that the next call runs the function. Use it
-	// for messages and events that are redelivered on failure.
+	// for messages and events that are redelivered on failure. Because declines aren't stored either, a
+	// duplicate of a declined payment can still pay.
 	PolicyRelease = FailurePolicy(engine.PolicyRelease)
 	// PolicyHold doesn't rerun the function after a failure or a crash. Calls return
 	// [ErrOutcomeUnknown] until you record the outcome with [Operation.Resolve].
@@ -110,7 +111,8 @@ func WithFailurePolicy(p FailurePolicy) Option {
 		case p < PolicyCache || p > PolicyHold:
 			return fmt.Errorf("invalid failure policy %v; use PolicyCache, PolicyRelease, or PolicyHold", p)
 		case p == PolicyHold && !op.caps.Guarantees.Has(AtMostOnce):
-			return fmt.Errorf("PolicyHold requires AtMostOnce, which the %s driver does not support; use another policy or driver", op.caps.Name)
+			return fmt.Errorf("PolicyHold requires AtMostOnce, which the %s driver does not support; use another policy or driver, "+
+				"but other policies rerun the function after a crash, and a new store has no records", op.caps.Name)
 		}
 		s.Policy = engine.Policy(p)
 		return nil

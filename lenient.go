@@ -32,6 +32,8 @@ import (
 //   - A renamed result field is replayed as its zero value. Pass [WithStrictResults].
 //   - Dead letters can't be resent. Pass [WithDeadLetterInput].
 //
+// A new principal, scope, or key lets earlier calls run again unless you pass [WithFormerKey].
+//
 // Deprecated: use [New], which has safer defaults. NewOperation keeps working unchanged. Before you
 // switch a running service, follow the steps in
 // https://github.com/idem-go/idem/blob/main/docs/reference/guarantees.md#programs-that-call-newoperation.
@@ -70,7 +72,8 @@ func (c failureClassifier) reportAssumedPermanent(ctx context.Context, run *engi
 func (r *reporter) reportUnclassifiedError(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	r.reportOnce(ctx, engine.NoticeUnclassified, "unrecognized error of type "+name+" is stored as a permanent failure; "+
-		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) if not, or use WithClassifier")
+		"return idem.Transient(err) if a retry may succeed and idem.Permanent(err) only if it proves that no run took effect, "+
+		"or use WithClassifier")
 }
 
 // reportAmbiguousFailure warns that err isn't being stored. An error such as "already paid" may have been
@@ -78,6 +81,6 @@ func (r *reporter) reportUnclassifiedError(ctx context.Context, err error) {
 func (r *reporter) reportAmbiguousFailure(ctx context.Context, err error) {
 	name := cmp.Or(outcome.ErrorType(err), "*errors.errorString")
 	r.reportOnce(ctx, engine.NoticeUnclassified, "error of type "+name+" is not stored because an earlier run may have taken effect; "+
-		"return idem.Permanent(err) only if it proves that no run took effect, and don't register an SDK's general-purpose "+
-		"error type, because that would make its outages permanent too")
+		"return idem.Permanent(err) only if it proves that no run took effect, and never register an SDK's general-purpose error type, "+
+		"or its outages become final too")
 }

@@ -48,7 +48,8 @@ func writeDynamic(e *encoder, v reflect.Value) error {
 	v = v.Elem()
 	index := slices.Index(dynamicTypes, v.Type())
 	if index < 0 {
-		return &fieldError{typ: v.Type(), instead: "use a field with a concrete type, because inside an interface it would be decoded as a different type"}
+		return &fieldError{typ: v.Type(), instead: "use a field with a concrete type, because inside an interface it would be decoded as a " +
+			"different type (stored values that don't fit the new type become unreadable)"}
 	}
 	e.cost += interfaceMemoryCost(v.Type())
 

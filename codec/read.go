@@ -182,7 +182,7 @@ const (
 // readSelfDecoding lets the value's own methods decode it. They get only the bytes of this value.
 func readSelfDecoding(d *decoder, v reflect.Value) error {
 	if !v.CanInterface() {
-		return refuse(v.Type(), "give the embedded field a name, or export its type")
+		return refuse(v.Type(), "give the embedded field a name, or export its type (a new name can make stored values unreadable)")
 	}
 	rest, err := scan(d.data, 0)
 	if err != nil {

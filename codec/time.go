@@ -21,7 +21,7 @@ const (
 func writeTime(e *encoder, v reflect.Value) error {
 	t, ok := reflect.TypeAssert[time.Time](v)
 	if !ok {
-		return refuse(v.Type(), "give the embedded field a name, or export its type")
+		return refuse(v.Type(), "give the embedded field a name, or export its type (a new name can make stored values unreadable)")
 	}
 	size, abbreviation, offset := utcTimeSize, "", 0
 	if t.Location() != time.UTC {

@@ -147,7 +147,7 @@ func (e *encoder) enterContainer() error {
 // writeSelfEncoding lets the value's own methods encode it.
 func writeSelfEncoding(e *encoder, v reflect.Value) error {
 	if !v.CanInterface() {
-		return refuse(v.Type(), "give the embedded field a name, or export its type")
+		return refuse(v.Type(), "give the embedded field a name, or export its type (a new name can make stored values unreadable)")
 	}
 	if !v.CanAddr() { // the methods may have pointer receivers
 		addressable := reflect.New(v.Type()).Elem()

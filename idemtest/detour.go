@@ -62,7 +62,8 @@ func (w *world) checkFallbackPath() {
 	if returned && w.countNonRepeatable() > d.baselineEffectCount {
 		w.addProblem(problem{
 			"the retry took a different path than the first run, and both paths took effect",
-			"Fall back to another step only after an error that is registered with idem.Replayable or idem.ReplayableSentinel. Return all other errors.",
+			"Fall back to another step only after an error that is registered with idem.Replayable or idem.ReplayableSentinel. " +
+				"Return all other errors. Register only an error that proves that no run of the step took effect, or both paths can still pay.",
 		})
 	}
 }

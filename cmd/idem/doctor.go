@@ -67,7 +67,8 @@ func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
 		if !supported && slices.Contains(names, guaranteeName(g)) {
-			problem := fmt.Sprintf("The %s store does not support %s. Use a different guarantee or store.", h.Driver, guaranteeName(g))
+			problem := fmt.Sprintf("The %s store does not support %s. Use a different guarantee or store, "+
+				"but at-least-once can repeat an effect, and a new store has no records of earlier calls.", h.Driver, guaranteeName(g))
 			h.Guarantees = append(h.Guarantees, admin.Fitness{Guarantee: g, Problem: problem})
 		}
 	}
@@ -127,7 +128,8 @@ func showHealth(out io.Writer, h *admin.Health) {
 		t.AppendRow(table.Row{guaranteeName(f.Guarantee), answer})
 		add(f.Problem)
 		if f.Problem != "" && f.Guarantee == driver.AtLeastOnce {
-			add("If a table or index is missing or outdated, check that the URL names the right database and table, and then run idem migrate.")
+			add("If a table or index is missing or outdated, check that the URL names the right database and table, and then run idem migrate. " +
+				"A new table has no records, so earlier calls can run again.")
 		}
 		for _, w := range f.Warnings {
 			add(w)

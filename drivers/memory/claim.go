@@ -35,4 +35,5 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (res driver.Cla
 	return claimed.Answer, err
 }
 
-var errFull = errs.Wrapf(driver.ErrBusy, "memory store is full of records that it cannot evict; raise WithMaxRecords or shorten WithRetention")
+var errFull = errs.Wrapf(driver.ErrBusy, "memory store is full of records that it cannot evict; raise WithMaxRecords, or shorten WithRetention, "+
+	"which lets a late retry run again")

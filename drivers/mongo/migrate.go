@@ -81,7 +81,8 @@ func (s *Store) isEmpty(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	if err == nil && first.Lookup(fieldID, "scope").Type != bson.TypeBinary {
-		err = fmt.Errorf("collection %q contains documents that are not idem records; choose another with WithCollection", s.namespace())
+		err = fmt.Errorf("collection %q contains documents that are not idem records; choose another with WithCollection, "+
+			"but if idem has records here too, their calls can then run again", s.namespace())
 	}
 	return false, err
 }

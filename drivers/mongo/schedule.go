@@ -15,7 +15,7 @@ import (
 var _ driver.Scheduler = (*Store)(nil)
 
 var errOtherTransaction = errs.Wrapf(driver.ErrInvalid, "the job's store cannot join the current transaction, "+
-	"which was started on another client; pass Later an operation that uses the transaction's store")
+	"which was started on another client; pass Later an operation that uses the transaction's store (waiting jobs stay in the old one)")
 
 // Schedule implements [driver.Scheduler]. If it fails, so does the transaction.
 func (s *Store) Schedule(ctx context.Context, p driver.ClaimParams) (res driver.ClaimResult, err error) {

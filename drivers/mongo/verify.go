@@ -101,7 +101,8 @@ func (s *Store) checkCollection(ctx context.Context) (findings, error) {
 		return findings{}, err
 	}
 	if capped, _ := collections[0].Options.Lookup("capped").BooleanOK(); capped || collections[0].Type != "collection" {
-		return faultFinding("a capped or time series collection can lose or duplicate records; have Migrate create a new collection"), nil
+		return faultFinding("a capped or time series collection can lose or duplicate records; have Migrate create a new collection " +
+			"(it has no records, so earlier calls can run again)"), nil
 	}
 	return findings{}, nil
 }
@@ -113,11 +114,13 @@ func (s *Store) checkIndexes(ctx context.Context) (findings, error) {
 	}
 	for _, i := range present {
 		if i.ExpireAfterSeconds != nil && i.KeysDocument.Lookup(fieldDeleteAt).IsZero() {
-			return faultFinding(fmt.Sprintf("TTL index %q deletes records that are still needed; drop it and use WithRetention", i.Name)), nil
+			return faultFinding(fmt.Sprintf("TTL index %q deletes records that are still needed; drop it and use WithRetention, "+
+				"with a period that outlasts every retry, because an expired key runs again", i.Name)), nil
 		}
 	}
 	if len(missingIndexes(present)) > 0 {
-		return faultFinding("the collection or one of its indexes is missing; call Migrate or run idem migrate"), nil
+		return faultFinding("the collection or one of its indexes is missing; check its name, " +
+			"because a new collection has none of your records, and then call Migrate or run idem migrate"), nil
 	}
 	return findings{}, nil
 }

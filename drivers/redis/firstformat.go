@@ -39,7 +39,8 @@ type firstFormatSearch struct {
 // concurrent use.
 //
 // The scan never finishes if the Redis user lacks the SCAN permission, so in that case, pass
-// idem.WithFirstFormat(false) to save each call a read.
+// idem.WithFirstFormat(false) to save each call a read. Do so only if the first release never used the
+// store, or its requests run again.
 func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	search := &s.firstFormatSearch
 	if search.result.Load() == nil && search.mu.TryLock() {

@@ -38,7 +38,7 @@ func TestGuaranteeDecidesWhatARetryDoes(t *testing.T) {
 at-most-once
   pay: no response, because the server crashed
   pay: This request may have taken effect. It was interrupted, and its outcome is unknown. Call payment_status before you try again. ` +
-		`Only if you confirm that it had no effect, send it as a new request with a new key.
+		`Only if you confirm that it had no effect, send it as a new request with a new key. If it did take effect, a new key repeats it.
   payment_status: charges: 1
 exactly-once
   pay: no response, because the server crashed

@@ -48,7 +48,8 @@ func (p valueLocation) child(name string, addressable bool) valueLocation {
 
 func (p valueLocation) cannotCompareError(why error) error {
 	return fmt.Errorf("cannot fingerprint %s: %w; "+
-		"give its type a MarshalText method, exclude it with `json:\"-\"`, or use WithFingerprintBytes", p.path, why)
+		"give its type a MarshalText method, exclude it with `json:\"-\"`, or use WithFingerprintBytes"+
+		changesFingerprintsText, p.path, why)
 }
 
 // normalizeRequestJSON returns the corrected form of data, which is the JSON for v or for its selected fields.
@@ -278,7 +279,7 @@ func comparesUnencodedField(m *jsonField, at valueLocation) bool {
 }
 
 func (c *jsonCorrector) addUncomparedPart(path string) {
-	text := "the fingerprint ignores " + path + " because its data is unexported; export it, or tag the field `json:\"-\"`"
+	text := "the fingerprint ignores " + path + " because its data is unexported; export it, or tag the field `json:\"-\"`" + changesFingerprintsText
 	if !slices.Contains(c.uncomparedParts, text) {
 		c.uncomparedParts = append(c.uncomparedParts, text)
 	}

@@ -80,17 +80,17 @@ func Fingerprint(secret []byte, request any, fields ...string) (Fingerprints, er
 func encodeCanonicalJSON(request any, fields []string) (doc, form []byte, err error) {
 	doc, err = json.Marshal(request)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot encode the fingerprint value as JSON: %w; use WithFingerprintBytes instead", err)
+		return nil, nil, fmt.Errorf("cannot encode the fingerprint value as JSON: %w; use WithFingerprintBytes instead"+changesFingerprintsText, err)
 	}
 	if hidesInvalidText(reflect.ValueOf(request), doc) || canonical.ReplacedText(request, doc) {
-		return nil, nil, errors.New("the fingerprint value contains invalid UTF-8; use WithFingerprintBytes instead")
+		return nil, nil, errors.New("the fingerprint value contains invalid UTF-8; use WithFingerprintBytes instead" + changesFingerprintsText)
 	}
 	if hasOnlyUnexportedFields(request, doc) {
 		return nil, nil, fmt.Errorf("cannot fingerprint %T because it has no exported fields; use WithFingerprintBytes instead", request)
 	}
 	form, err = canonical.Append(nil, doc)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot fingerprint the value's JSON: %w; use WithFingerprintBytes instead", err)
+		return nil, nil, fmt.Errorf("cannot fingerprint the value's JSON: %w; use WithFingerprintBytes instead"+changesFingerprintsText, err)
 	}
 	if len(fields) == 0 {
 		return doc, form, nil
@@ -133,3 +133,6 @@ func hashRequest(secret []byte, kind string, data []byte) []byte {
 	h.Write(data)
 	return h.Sum(prefix[:])
 }
+
+// changesFingerprintsText ends a message whose advice changes the fingerprints of a service that may already have records.
+const changesFingerprintsText = " (if the fingerprint changes, retries of earlier calls can return ErrMismatch; see WithFormerFingerprint)"

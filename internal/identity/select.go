@@ -47,7 +47,7 @@ func checkFieldSpelling(name string, members map[string]json.RawMessage, fields 
 	selected := "." + strings.Join(fields, ".") + "."
 	for other := range members {
 		if strings.EqualFold(separatorRemover.Replace(other), separatorRemover.Replace(name)) && !strings.Contains(selected, "."+other+".") {
-			return fmt.Errorf("fingerprint field %q is spelled %.64q in the request; use that spelling", name, other)
+			return fmt.Errorf("fingerprint field %q is spelled %.64q in the request; use that spelling"+changesFingerprintsText, name, other)
 		}
 	}
 	return nil
@@ -99,7 +99,8 @@ func (c *jsonCorrector) correctSelectedFields(v reflect.Value, doc map[string]js
 		}
 		if _, present := doc[field]; !present && !certain {
 			c.uncomparedParts = append(c.uncomparedParts,
-				fmt.Sprintf("fingerprint field %q is missing from a request; check its name unless the field is optional", field))
+				fmt.Sprintf("fingerprint field %q is missing from a request; "+
+					"check its name unless the field is optional"+changesFingerprintsText, field))
 		}
 	}
 

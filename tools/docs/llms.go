@@ -69,6 +69,7 @@ Rules for Enlist:
   and doesn't have WithOwnTransaction, and run that operation's Resume.
 - If the handler commits and then crashes or fails, retries receive 409 response_omitted, or idem.ErrResultOmitted in Go. The client
   must look up the result instead of sending a new key.
+- If PostgreSQL has a synchronous standby, use pgx, because lib/pq can report a commit that a failover then loses.
 - Set a timeout inside the handler, because it keeps running after its client disconnects.
 - idem.Step, idem.StepOn, and idem.AfterCommit return ErrConfig under WithOwnTransaction.
 - Write a test for each handler that enlists, with idemtest.Explore on a real database. Inside its build function, create the operation
@@ -85,6 +86,7 @@ Rules for every program that uses idem:
   receive another's response. Pass WithoutPrincipal only if all callers may share keys.
 - Outside middleware, combine a key that a client chose with its customer, as in idem.JoinKey(customer, key). A single-use ID, such as
   an app store's purchase, must be the whole key, with the customer as its fingerprint, or every customer can redeem it.
+  Keep it with idem.RetainForever, and under plain AtLeastOnce, begin the function with an empty step, or it can be redeemed again.
 - Inside the function, use the context that it receives.
 - Send payment providers Attempt.StepKey("charge"), not Attempt.Key, and use a different purpose for each request that one function makes.
   In a step, take the Attempt from the step's own context.
@@ -96,8 +98,13 @@ Rules for every program that uses idem:
 - A new key, or a key that you Forget, repeats every step and write. Use neither to retry work that may have had an effect.
 - Outside HTTP, return transient errors unchanged, so that a retry runs the function again. Don't turn them into results.
 - An error is transient unless the program declares it permanent. Register final errors, such as a decline, with idem.Replayable or
-  idem.ReplayableSentinel.
+  idem.ReplayableSentinel. Never register an SDK's general-purpose error type, or its outages become final too.
+- ExactlyOnce stores no failures. To make a refusal final, return it as a result before you write anything, because a result commits.
+- In a loop, name each step by its item's ID, never by its position.
 - The names of operations, wrapped functions, steps, handlers, and listeners are stored, so don't change them.
+- In a running service, changing a key, scope, principal, store, guarantee, or the key that you send a provider can let earlier
+  requests run again, even if a rule above calls for it. Read docs/how-to/rename-a-key.md first.
+- A key runs again once it expires, after 24 hours by default (never under AtMostOnce), so set WithRetention to outlast every retry.
 - Call Operation.Drain before the program exits.
 `
 )

@@ -12,7 +12,7 @@ import (
 // "" if there is none.
 //
 // To resolve a call, pass what the handler would have returned to [idem.Succeeded] or
-// [idem.Failed].
+// [idem.Failed]. Record a failure as an error with a code, or the client receives unknown.
 func KeyOptions(procedure, principal string) []idem.KeyOption {
 	return rpc.KeyOptions[connect.AnyRequest, connect.AnyResponse](protocol{}, procedure, principal)
 }

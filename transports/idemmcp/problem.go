@@ -37,7 +37,8 @@ func (p *protectedTool) answerForError(ctx context.Context, key string, err erro
 	switch {
 	case errors.Is(e.Reason, idem.ErrMismatch):
 		return errorAnswer("key_reused", fmt.Sprintf("This call did nothing because its %s was already used with different arguments. "+
-			"For a new request, use a new key. To retry the earlier request, send exactly the same arguments as before.", p.keyArgument))
+			"For a new request, use a new key. To retry the earlier request, send exactly the same arguments as before, "+
+			"because a new key would repeat it.", p.keyArgument))
 	case errors.Is(e.Reason, idem.ErrKeyExpired):
 		return p.cannotReplayAnswer(ctx, key, "key_expired", err)
 	case errors.Is(e.Reason, idem.ErrResultOmitted):
@@ -60,7 +61,8 @@ func (p *protectedTool) unfinishedAnswer(ctx context.Context, key string, e *ide
 	switch {
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown) && e.Final:
 		return errorAnswer("outcome_unknown", "This request may have taken effect. It was interrupted, and its outcome is unknown. "+
-			p.statusAdvice("before you try again")+" Only if you confirm that it had no effect, send it as a new request with a new key.")
+			p.statusAdvice("before you try again")+" Only if you confirm that it had no effect, send it as a new request with a new key. "+
+			"If it did take effect, a new key repeats it.")
 	case errors.Is(e.Reason, idem.ErrOutcomeUnknown), errors.Is(e.Reason, idem.ErrInProgress):
 		return errorAnswer("in_progress", fmt.Sprintf("This request is still in progress. To get its result, call again in %d seconds "+
 			"with the same %s and the same arguments.", ceilSeconds(e.RetryAfter), p.keyArgument))

@@ -100,7 +100,8 @@ func checkExists(ctx context.Context, db *mongo.Database, name string) error {
 	}
 
 	if len(found) == 0 {
-		return fmt.Errorf("database %q has no collection %q; check the URL, or run idem migrate", db.Name(), name)
+		return fmt.Errorf("database %q has no collection %q; check the URL, "+
+			"or run idem migrate to create a collection that has none of your records", db.Name(), name)
 	}
 
 	return nil
