@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem"
 )
 
-func TestProcessOperationKeepsTheDefaultsOfNewOperation(t *testing.T) {
+func TestProcessOperationKeepsTheDefaultsOfNewOperation(t *testing.T) { //nolint:tparallel // Explore runs its schedules in order
 	t.Parallel()
 	undeclared := errors.New("undeclared")
 	Explore(t, func(p *Process) Call {
