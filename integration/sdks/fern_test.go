@@ -1,0 +1,36 @@
+package sdks_test
+
+import (
+	"fmt"
+	"testing"
+
+	cohere "github.com/cohere-ai/cohere-go/v2"
+
+	"github.com/idem-go/idem/internal/replaytest"
+)
+
+const assistantMessageBody = `{"role":"assistant","region":"eu","content":[{"type":"text","text":"Refunding."}],
+	"tool_calls":[{"id":"call_7","type":"function","function":{"name":"refund","arguments":"{\"cents\":1250}"}}]}`
+
+func viewGetters(m *cohere.AssistantMessageResponse) string {
+	call := m.GetToolCalls()[0].GetFunction()
+	return asJSON([]any{call.GetName(), call.GetArguments(), m.GetContent()[0].GetText().GetText(), m.GetToolPlan()})
+}
+
+func TestFernGettersAreRightDespiteTheWarning(t *testing.T) {
+	t.Parallel()
+	message := decode[cohere.AssistantMessageResponse](t, assistantMessageBody)
+	replayed, log := replay(t, message)
+	if got, want := viewGetters(replayed), viewGetters(message); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	wantOneWarning(t, log, "protect-a-function.md#results-from-sdks")
+}
+
+func TestFernMethodsNeverDifferSilently(t *testing.T) {
+	t.Parallel()
+	view := func(m *cohere.AssistantMessageResponse) string {
+		return fmt.Sprint(viewGetters(m), m.Role(), m.GetExtraProperties(), m.String())
+	}
+	replaytest.Run(t, replaytest.Setting{}, fragile("message", decode[cohere.AssistantMessageResponse](t, assistantMessageBody), view))
+}

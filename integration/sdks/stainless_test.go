@@ -1,0 +1,97 @@
+package sdks_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/anthropics/anthropic-sdk-go"
+	"github.com/openai/openai-go"
+
+	"github.com/idem-go/idem/internal/replaytest"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+const (
+	messageBody = `{"id":"msg_7","type":"message","role":"assistant","stop_reason":"tool_use","usage":{"input_tokens":0},
+		"content":[{"type":"tool_use","id":"call_7","name":"refund","input":{"order":7,"cents":1250}}]}`
+	completionBody = `{"id":"chat_7","created":0,"region":"eu","choices":[{"finish_reason":"tool_calls","message":{"content":null,
+		"tool_calls":[{"id":"call_7","type":"function","function":{"name":"refund","arguments":"{\"cents\":1250}"}}]}}]}`
+)
+
+type Reply struct{ anthropic.Message }
+
+func (r Reply) MarshalBinary() ([]byte, error)     { return []byte(r.RawJSON()), nil }
+func (r *Reply) UnmarshalBinary(body []byte) error { return r.UnmarshalJSON(body) }
+
+// Completion is the same wrapper for the older style, in which RawJSON is a method of the JSON field.
+type Completion struct{ openai.ChatCompletion }
+
+func (c Completion) MarshalBinary() ([]byte, error)     { return []byte(c.JSON.RawJSON()), nil }
+func (c *Completion) UnmarshalBinary(body []byte) error { return c.UnmarshalJSON(body) }
+
+func viewMessage(m *anthropic.Message) string {
+	call, _ := m.Content[0].AsAny().(anthropic.ToolUseBlock)
+	return fmt.Sprint(call.Name, string(call.Input), asJSON(m.ToParam()), m.Usage.JSON.InputTokens.Valid(), m.RawJSON())
+}
+
+func viewCompletion(c *openai.ChatCompletion) string {
+	return fmt.Sprint(c.JSON.Created.IsMissing(), c.JSON.Usage.IsMissing(), c.JSON.ExtraFields["region"].Raw(), c.JSON.RawJSON())
+}
+
+type conversation struct {
+	Turns []*anthropic.Message `json:"-"`
+}
+
+func TestStainlessAccessorsNeverDifferSilently(t *testing.T) {
+	t.Parallel()
+	message := decode[anthropic.Message](t, messageBody)
+	replaytest.Run(t, replaytest.Setting{},
+		fragile("newer style", message, viewMessage),
+		fragile("older style", decode[openai.ChatCompletion](t, completionBody), viewCompletion),
+		fragile("in a field that JSON skips", conversation{[]*anthropic.Message{message}}, func(c conversation) string { return viewMessage(c.Turns[0]) }),
+	)
+}
+
+func TestStainlessResultKeepsItsFieldsAndItsWarningLeadsToTheManual(t *testing.T) {
+	t.Parallel()
+	message := decode[anthropic.Message](t, messageBody)
+	replayed, log := replay(t, message)
+	if got, want := asJSON(replayed), asJSON(message); got != want {
+		t.Errorf("got the fields %s, want %s", got, want)
+	}
+	wantOneWarning(t, log, "protect-a-function.md#results-from-sdks")
+}
+
+func TestWarningAboutAnSDKDoesNotHideTheProgramsOwnLoss(t *testing.T) {
+	t.Parallel()
+	type quote struct {
+		Message *anthropic.Message
+		cents   int
+	}
+	_, log := replay(t, quote{Message: decode[anthropic.Message](t, messageBody), cents: 1250})
+	wantOneWarning(t, log, "quote.cents")
+}
+
+func TestWrappedStainlessResultKeepsItsAccessors(t *testing.T) {
+	t.Parallel()
+	reply, completion := decode[Reply](t, messageBody), decode[Completion](t, completionBody)
+	replaytest.Run(t, replaytest.Setting{},
+		replaytest.Result("newer style", *reply, func(r Reply) string { return viewMessage(&r.Message) }),
+		replaytest.Result("behind a pointer", reply, func(r *Reply) string { return viewMessage(&r.Message) }),
+		replaytest.Result("older style", *completion, func(c Completion) string { return viewCompletion(&c.ChatCompletion) }),
+	)
+}
+
+func TestManualShowsTheWrapperThatIsTested(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/how-to/protect-a-function.md")
+	testenv.Must(t, err)
+	source, err := os.ReadFile("stainless_test.go")
+	testenv.Must(t, err)
+	if wrapper := regexp.MustCompile("type Reply [^`]+").FindString(string(page)); wrapper == "" || !strings.Contains(string(source), wrapper) {
+		t.Errorf("the manual's wrapper isn't in this file:\n%s", wrapper)
+	}
+}
