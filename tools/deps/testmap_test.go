@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -14,61 +15,99 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-const testMap = ".github/TESTS.md"
+const (
+	testMap      = ".github/TESTS.md"
+	contributing = ".github/CONTRIBUTING.md"
+)
 
-// mappedPattern matches a path in the map, such as `./internal/apitest` or `./drivers/sql/...`.
-var mappedPattern = regexp.MustCompile("`\\./([\\w/-]+?)(/\\.{3})?`")
-
-func TestMapNamesEveryFolderOfTests(t *testing.T) {
+func TestMapReachesEveryFolderOfTests(t *testing.T) {
 	t.Parallel()
 
-	patterns := readTestMap(t)
-	for _, folder := range foldersOfTests(t) {
-		if !slices.ContainsFunc(patterns, func(p packagePattern) bool { return p.matches(folder) }) {
-			t.Errorf("%s has tests, but %s doesn't lead to them; add `./%s` to a row there", folder, testMap, folder)
+	var reached []string
+	for _, p := range readPatterns(t, testMap) {
+		reached = append(reached, p.reach(t)...)
+	}
+	for _, folder := range foldersWith(t, "_test.go") {
+		if !slices.Contains(reached, folder) {
+			t.Errorf("%s has tests, but no pattern in %s reaches them; add `./%s` to a row there", folder, testMap, folder)
 		}
 	}
 }
 
-func TestMapNamesOnlyFoldersThatExist(t *testing.T) {
+func TestPatternReachesEveryModuleBelowIt(t *testing.T) {
 	t.Parallel()
 
-	for _, p := range readTestMap(t) {
-		if !isFolder(p.folder) {
-			t.Errorf("%s names ./%s, which doesn't exist; correct or delete that row", testMap, p.folder)
+	modules, workspaces := foldersWith(t, "go.mod"), foldersWith(t, "go.work")
+	for _, page := range []string{testMap, contributing} {
+		for _, p := range readPatterns(t, page) {
+			tree, isTree := strings.CutSuffix(p.pathFromRoot(), "/...")
+			reached := p.reach(t)
+			for _, nested := range modules {
+				if !isTree || !isBelow(nested, tree) || slices.Contains(workspaces, nested) {
+					continue
+				}
+				if !slices.ContainsFunc(reached, func(folder string) bool { return moduleOf(folder) == nested }) {
+					t.Errorf("%s: %s skips the module in %s; write %s/%s/... instead", page, p.text, nested, module, tree)
+				}
+			}
 		}
 	}
 }
 
-// packagePattern is a path as go test takes it.
+// packagePattern is an argument of go test, which runs in the workspace's folder.
 type packagePattern struct {
-	folder       string
-	includesTree bool // it ends with /...
+	workspace string // empty for the repository's root
+	text      string
 }
 
-func (p packagePattern) matches(folder string) bool {
-	return folder == p.folder || p.includesTree && isBelow(folder, p.folder)
+func (p packagePattern) pathFromRoot() string {
+	return path.Join(p.workspace, strings.TrimPrefix(p.text, module+"/"))
 }
 
-// readTestMap returns the paths in the map's tables.
-func readTestMap(t *testing.T) (patterns []packagePattern) {
+// reach asks the go command which folders the pattern selects, and fails the test if there are none.
+func (p packagePattern) reach(t *testing.T) (folders []string) {
 	t.Helper()
 
-	text, err := os.ReadFile(filepath.Join(root, testMap))
+	list := exec.CommandContext(t.Context(), "go", "list", "-find", p.text)
+	list.Dir = filepath.Join(root, p.workspace)
+	list.Env = append(list.Environ(), "GOWORK=")
+	list.Stderr = t.Output()
+	out, err := list.Output()
+	if err != nil || len(out) == 0 {
+		t.Errorf("%s reaches no package (%v); correct or delete it", p.text, err)
+	}
+	for importPath := range strings.FieldsSeq(string(out)) {
+		folders = append(folders, path.Join(".", strings.TrimPrefix(importPath, module)))
+	}
+	return folders
+}
+
+// patternInText matches ".", "./driver", "github.com/idem-go/idem/codec/...", and "-C examples/metrics ./...".
+var patternInText = regexp.MustCompile("[` ](?:-C (\\S+) )?(\\./[\\w./-]+|" + regexp.QuoteMeta(module) + "/[\\w./-]+)|`(\\.)`")
+
+// readPatterns returns the patterns in a page's tables and go test commands.
+func readPatterns(t *testing.T, page string) (patterns []packagePattern) {
+	t.Helper()
+
+	text, err := os.ReadFile(filepath.Join(root, page))
 	testenv.Must(t, err)
 	for line := range strings.Lines(string(text)) {
-		if !strings.HasPrefix(line, "|") {
+		isRow := strings.HasPrefix(line, "|") && !strings.HasPrefix(line, "| `make")
+		if !isRow && !strings.HasPrefix(line, "go test") {
 			continue
 		}
-		for _, match := range mappedPattern.FindAllStringSubmatch(line, -1) {
-			patterns = append(patterns, packagePattern{folder: match[1], includesTree: match[2] != ""})
+		for _, match := range patternInText.FindAllStringSubmatch(line, -1) {
+			patterns = append(patterns, packagePattern{workspace: match[1], text: match[2] + match[3]})
 		}
+	}
+	if len(patterns) == 0 {
+		t.Fatalf("found no patterns in %s", page)
 	}
 	return patterns
 }
 
-// foldersOfTests returns every folder below the root that has a test file.
-func foldersOfTests(t *testing.T) []string {
+// foldersWith returns every folder that has a file whose name ends with suffix.
+func foldersWith(t *testing.T, suffix string) []string {
 	t.Helper()
 
 	folders := map[string]bool{}
@@ -78,14 +117,14 @@ func foldersOfTests(t *testing.T) []string {
 			return err
 		case entry.IsDir() && (file == "bin" || file == ".git" || entry.Name() == "testdata"):
 			return fs.SkipDir
-		case strings.HasSuffix(file, "_test.go") && path.Dir(file) != ".":
+		case strings.HasSuffix(file, suffix):
 			folders[path.Dir(file)] = true
 		}
 		return nil
 	})
 	testenv.Must(t, err)
 	if len(folders) == 0 {
-		t.Fatal("found no tests")
+		t.Fatalf("found no %s", suffix)
 	}
 	return slices.Sorted(maps.Keys(folders))
 }
