@@ -19,6 +19,7 @@ type exchange struct {
 	middlewareLink  chain.Link
 
 	chainRan         bool
+	loan             router.Loan
 	handlerWriter    *responseWriter    // the writer that the handlers get; nil: the request is not protected
 	writerAfterChain gin.ResponseWriter // what the chain has left in c.Writer
 }
@@ -35,14 +36,14 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 
 	idemhttp.DoNotRepeat(w, r)
-	loan := router.Lend(r, x.originalRequest)
+	x.loan = router.Lend(r, x.originalRequest)
 	x.handlerWriter = &responseWriter{ResponseWriter: w, status: x.originalWriter.Status(), size: sizeNotWritten, run: x}
 	earlier := len(c.Errors)
-	c.Request, c.Writer = loan.Request, x.handlerWriter
+	c.Request, c.Writer = x.loan.Request, x.handlerWriter
 	defer func() {
 		if fate := x.middlewareLink.End.Fate; fate != chain.Abandoned && fate != chain.Lost { // otherwise a handler or another request uses c
 			x.writerAfterChain = c.Writer
-			c.Request, c.Writer = loan.Return(c.Request), x.originalWriter
+			c.Request, c.Writer = x.loan.Return(c.Request), x.originalWriter
 		}
 	}()
 	noHandler := noHandlerFollows(c)
@@ -50,7 +51,7 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	timedOut := x.handlerWriter.status == http.StatusRequestTimeout && c.IsAborted()
 	switch {
-	case loan.Recycled(c.Request), timedOut && x.originalWriter.Written(): // a timeout middleware before the adapter has responded
+	case x.loan.Recycled(c.Request), timedOut && x.originalWriter.Written(): // a timeout middleware before the adapter has responded
 		x.middlewareLink.End.Fate = chain.Lost
 	case timedOut && c.Writer != gin.ResponseWriter(x.handlerWriter): // a later timeout middleware has kept its writer for the running handler
 		x.middlewareLink.End.Fate = chain.Abandoned
@@ -58,6 +59,11 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.middlewareLink.End = x.describeChainEnd(c.Errors[min(earlier, len(c.Errors)):], r.Context().Value(driver.TransactionKey{}) != nil)
 		x.middlewareLink.End.NoHandler = noHandler
 	}
+}
+
+// mayBeTimingOut reports whether the request's context is done, but gin hasn't yet given c and its writer to another request.
+func (x *exchange) mayBeTimingOut() bool {
+	return x.originalRequest.Context().Err() != nil && !x.loan.Recycled(x.c.Request)
 }
 
 // describeChainEnd returns how the rest of the chain has ended. added are the errors that the chain has added to c.Errors.

@@ -36,7 +36,7 @@ func (w *responseWriter) WriteHeader(status int) {
 		w.status, w.hasStatus = status, true
 		if outer, ok := w.ResponseWriter.(gin.ResponseWriter); ok { // true after the run; see applyResultToContext
 			outer.WriteHeader(status)
-		} else if w.run != nil && status >= http.StatusBadRequest && w.run.originalRequest.Context().Err() != nil {
+		} else if w.run != nil && status >= http.StatusBadRequest && w.run.mayBeTimingOut() {
 			// Earlier timeout middleware may be responding through c.Writer. If it then returns without waiting for
 			// the handler, gin sends the original writer's status, which must not still be 200.
 			w.run.originalWriter.WriteHeader(status)
