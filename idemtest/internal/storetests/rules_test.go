@@ -388,3 +388,18 @@ func TestHandlerThatFollowsARulePasses(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryOfACommitMayFailBecauseOfASecondFault(t *testing.T) {
+	t.Parallel()
+	b := newBank(t)
+	b.explore(t, func(s service) idemtest.Call {
+		email := s.process.Effect("email", idemtest.Keyed())
+		return post(responding(func(ctx context.Context) error {
+			err := idem.Do(ctx, "k-1", s.pay, idem.On(s.payments))
+			if err != nil && !errors.Is(err, idem.ErrResultOmitted) {
+				return err
+			}
+			return testenv.ErrorOf(email.Do(ctx, "k-1"))
+		}))
+	}, b.endingWith(1500), idemtest.WithSecondFault(100), idemtest.Without(idemtest.Cancel, idemtest.Duplicate, idemtest.Pause))
+}
