@@ -24,6 +24,14 @@ func TestConformance(t *testing.T) {
 	conform(t, standalone(t))
 }
 
+// The package recommends this setting, but a program's existing client often lacks it.
+func TestConformanceWithoutContextTimeouts(t *testing.T) {
+	t.Parallel()
+	options := standalone(t)
+	options.ContextTimeoutEnabled = false
+	conform(t, options)
+}
+
 func TestConformanceOnACluster(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "the suite on a cluster")

@@ -89,7 +89,7 @@ var onOneAndMany = map[string]func(testing.TB) rueidis.ClientOption{
 	"cluster":    cluster,
 }
 
-// small reduces the memory of a client, because the tests open many.
+// small reduces the memory of a client, because the tests open many. The tests of switchovers use the defaults.
 func small(o rueidis.ClientOption) rueidis.ClientOption {
 	o.ReadBufferEachConn, o.WriteBufferEachConn = 1<<14, 1<<14
 	o.RingScaleEachConn = 8
