@@ -17,7 +17,7 @@ import (
 const (
 	messageBody = `{"id":"msg_7","type":"message","role":"assistant","stop_reason":"tool_use","usage":{"input_tokens":0},
 		"content":[{"type":"tool_use","id":"call_7","name":"refund","input":{"order":7,"cents":1250}}]}`
-	completionBody = `{"id":"chat_7","created":0,"region":"eu","choices":[{"finish_reason":"tool_calls","message":{"content":null,
+	completionBody = `{"id":"chat_7","created":0,"choices":[{"finish_reason":"tool_calls","message":{"content":null,
 		"tool_calls":[{"id":"call_7","type":"function","function":{"name":"refund","arguments":"{\"cents\":1250}"}}]}}]}`
 )
 
@@ -38,7 +38,7 @@ func viewMessage(m *anthropic.Message) string {
 }
 
 func viewCompletion(c *openai.ChatCompletion) string {
-	return fmt.Sprint(c.JSON.Created.IsMissing(), c.JSON.Usage.IsMissing(), c.JSON.ExtraFields["region"].Raw(), c.JSON.RawJSON())
+	return fmt.Sprint(c.JSON.Created.IsMissing(), c.JSON.Usage.IsMissing(), c.JSON.ID.Raw(), c.JSON.RawJSON())
 }
 
 type conversation struct {
@@ -82,6 +82,21 @@ func TestWrappedStainlessResultKeepsItsAccessors(t *testing.T) {
 		replaytest.Result("newer style", *reply, func(r Reply) string { return viewMessage(&r.Message) }),
 		replaytest.Result("behind a pointer", reply, func(r *Reply) string { return viewMessage(&r.Message) }),
 		replaytest.Result("older style", *completion, func(c Completion) string { return viewCompletion(&c.ChatCompletion) }),
+	)
+}
+
+// The manual rules out the wrapper for streamed replies.
+func TestStreamedReplyNeedsATypeOfTheProgramsOwn(t *testing.T) {
+	t.Parallel()
+	var stream openai.ChatCompletionAccumulator
+	stream.AddChunk(*decode[openai.ChatCompletionChunk](t, `{"id":"chat_7","choices":[{"delta":{
+		"tool_calls":[{"id":"call_7","function":{"name":"refund","arguments":"{}"}}]}}]}`))
+
+	type toolCall struct{ Name, Arguments string }
+	function := stream.Choices[0].Message.ToolCalls[0].Function
+	replaytest.Run(t, replaytest.Setting{},
+		replaytest.Result("copied", toolCall{function.Name, function.Arguments}, func(c toolCall) string { return c.Name + c.Arguments }),
+		fragile("wrapped", Completion{stream.ChatCompletion}, func(c Completion) string { return asJSON(c.Choices) }),
 	)
 }
 
