@@ -40,12 +40,8 @@ func TestCompatibleFingerprintAcceptsEveryRetry(t *testing.T) {
 func TestNarrowerFingerprintRejectsTheRetriesOfEarlierOrders(t *testing.T) {
 	t.Parallel()
 	orderAlone := idemhttp.WithFingerprint(func(r *http.Request, _ []byte) ([]byte, error) { return []byte(r.Header.Get("X-Order")), nil })
-	const unfinishedSagas = "saga-timed-out saga-crashed saga-unbooked"
-	soon := harm{"ErrMismatch": "paid declined timed-out crashed saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
-	// A call that left neither an outcome nor a step is no longer compared by then.
-	daysLater := harm{"ErrMismatch": "paid declined saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
 
-	expectHarm(t, soon, daysLater, map[string]deployment{
+	expectMismatches(t, map[string]deployment{
 		"a list of fields": {executing(idem.WithFingerprint(teaCart)), executing(idem.WithFingerprint(teaCart, "Item"))},
 		"an HTTP route's":  {serving("/pay", nil, asAnn), serving("/pay", nil, asAnn, orderAlone)},
 	})

@@ -38,6 +38,8 @@ var earlierOrders = []struct {
 	{"saga-unbooked", none}, // its payment step finishes, but its booking fails
 }
 
+const unfinishedSagas = "saga-timed-out saga-crashed saga-unbooked"
+
 // harm maps each thing that went wrong to the orders that it affected, separated by spaces.
 type harm map[string]string
 
@@ -78,6 +80,15 @@ func expectHarm(t *testing.T, soon, daysLater harm, deployments map[string]deplo
 func expectNoHarm(t *testing.T, deployments map[string]deployment) {
 	t.Helper()
 	expectHarm(t, nil, nil, deployments)
+}
+
+// expectMismatches tries deployments that find the earlier records, but compute other fingerprints.
+func expectMismatches(t *testing.T, deployments map[string]deployment) {
+	t.Helper()
+	soon := harm{"ErrMismatch": "paid declined timed-out crashed saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
+	// A call that left neither an outcome nor a step is no longer compared by then.
+	daysLater := harm{"ErrMismatch": "paid declined saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
+	expectHarm(t, soon, daysLater, deployments)
 }
 
 // soonAndDaysLater runs a trial that needs its own program, once with each of the pauses that expectHarm uses.

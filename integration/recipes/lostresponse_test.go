@@ -30,10 +30,10 @@ type enlistingServer struct {
 	beforeCommit, afterCommit func() error
 }
 
-func (s *shop) startEnlistingServer() *enlistingServer {
+func (s *shop) startEnlistingServer(opts ...idem.OperationOption) *enlistingServer {
 	succeed := func() error { return nil }
 	e := &enlistingServer{process: s.start(), beforeCommit: succeed, afterCommit: succeed}
-	payments := e.op("payments", idem.AtLeastOnce, idem.WithOwnTransaction())
+	payments := e.op("payments", idem.AtLeastOnce, append(opts, idem.WithOwnTransaction())...)
 	customerOf := func(r *http.Request) (string, error) { return r.Header.Get("X-Customer"), nil }
 	protect := must(idemhttp.New(payments, idemhttp.WithPrincipal(customerOf)))
 	e.handler = protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -126,3 +126,49 @@ func TestNewStoreAloneRecognizesTheOrdersThatRanOnBoth(t *testing.T) {
 		expect(t, "charges", s.bank.charges(), "tea, cake")
 	})
 }
+
+// leaveEnlistedKeys leaves a key in each state on a route that uses Enlist. Every customer but "rolled-back" has paid.
+func (s *shop) leaveEnlistedKeys() (customers []string) {
+	e := s.startEnlistingServer(idem.WithRetention(30 * day))
+	e.request("served")
+	e.afterCommit = timeOut
+	e.request("failed")
+	e.afterCommit = e.crashNow
+	e.request("crashed")
+
+	e = s.startEnlistingServer(idem.WithRetention(30 * day))
+	e.beforeCommit = timeOut
+	e.request("rolled-back")
+	return []string{"served", "failed", "crashed", "rolled-back"}
+}
+
+func TestSwitchBackFromEnlistMustPassThroughExactlyOnce(t *testing.T) {
+	t.Parallel()
+	const eachOnce = "served, failed, crashed, rolled-back"
+	for name, test := range map[string]struct {
+		guarantees []idem.Guarantee
+		wantLedger string
+	}{
+		"ExactlyOnce":          {[]idem.Guarantee{idem.ExactlyOnce}, eachOnce},
+		"then AtLeastOnce":     {[]idem.Guarantee{idem.ExactlyOnce, idem.AtLeastOnce}, eachOnce},
+		"then AtMostOnce":      {[]idem.Guarantee{idem.ExactlyOnce, idem.AtMostOnce}, eachOnce},
+		"AtLeastOnce directly": {[]idem.Guarantee{idem.AtLeastOnce}, "served, failed, crashed, failed, crashed, rolled-back"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
+				t.Helper()
+				customers := s.leaveEnlistedKeys()
+				for _, g := range test.guarantees {
+					s.passAndPurge(pause)
+					current := s.startServerBeforeEnlist(g, func() error { return nil })
+					for _, customer := range customers {
+						current.request(customer)
+					}
+					expect(t, "a finished request", current.request("served"), "201")
+				}
+				expect(t, "ledger", s.ledger(), test.wantLedger)
+			})
+		})
+	}
+}

@@ -58,6 +58,17 @@ func formerScopes(scopes ...string) idem.Option {
 	return idem.WithFormerKey(func(key string, _ []string) (string, []string) { return key, scopes })
 }
 
+// hadNoPrincipal is the guide's former key for a deployment that adds a principal.
+var hadNoPrincipal = idem.WithFormerKey(func(key string, scopes []string) (string, []string) { return key, scopes[:1] })
+
+// ordersOpWithFormerKey returns the operation for a transport. former is nil if there's no former key.
+func (p *process) ordersOpWithFormerKey(former idem.Option) *idem.Operation {
+	if former == nil {
+		return p.ordersOp()
+	}
+	return must(p.ordersOp().With(former))
+}
+
 func principalNamed(name string) idemhttp.Option {
 	return idemhttp.WithPrincipal(func(*http.Request) (string, error) { return name, nil })
 }
@@ -65,10 +76,7 @@ func principalNamed(name string) idemhttp.Option {
 // serving is a version behind the HTTP middleware. former is nil unless its operation has a former key.
 func serving(path string, former idem.Option, opts ...idemhttp.Option) version {
 	return func(p *process) endpoint {
-		orders := p.ordersOp()
-		if former != nil {
-			orders = must(orders.With(former))
-		}
+		orders := p.ordersOpWithFormerKey(former)
 		protect := must(idemhttp.New(orders, append([]idemhttp.Option{idemhttp.WithLogger(p.log.Logger())}, opts...)...))
 		return postingTo(path, protect(http.HandlerFunc(p.serveOrder)))
 	}
@@ -106,4 +114,13 @@ func postingTo(path string, handler http.Handler) endpoint {
 		}
 		return "", fmt.Errorf("status %d", w.Code)
 	}
+}
+
+// handlerTransport passes a client's requests to a handler, without a network.
+type handlerTransport struct{ handler http.Handler }
+
+func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h.handler.ServeHTTP(w, r)
+	return w.Result(), nil
 }
