@@ -33,6 +33,7 @@ import (
 //   - Dead letters can't be resent. Pass [WithDeadLetterInput].
 //
 // A new principal, scope, or key lets earlier calls run again unless you pass [WithFormerKey].
+// Read its limits first, because it can reject calls or let one pay again.
 //
 // Deprecated: use [New], which has safer defaults. NewOperation keeps working unchanged. Before you
 // switch a running service, follow the steps in

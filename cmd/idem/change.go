@@ -135,10 +135,11 @@ lost. To run the job instead, use idem retry.
 		switch {
 		case r.Unsent():
 			question = "This is the only copy of an unsent job, which idem retry can still run. Delete it so that it never runs?"
-			done = "Deleted the unsent job and its input. The job will never run."
+			done = "Deleted the unsent job and its input. The job will never run. If you enqueue it again, its finished steps run twice."
 		case r.OnlyCopy():
 			question = "This is the only copy of a job that may not have sent its event. Delete it so that it never runs again?"
-			done = "Deleted the job's only copy and its input. Its event is lost unless it was already sent."
+			done = "Deleted the job's only copy and its input. Its event is lost unless it was already sent. " +
+				"If you enqueue it again, its finished steps run twice."
 		}
 		return f.confirmAndApply(cmd, &r, question, done, func(r admin.Record) error {
 			return s.Forget(cmd.Context(), r, f.reason)

@@ -118,7 +118,7 @@ func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 	})
 }
 
-// A call without a finished step keeps its record for only ten minutes after a transient failure. Its retry then runs
+// A call without a finished step keeps its record for only a day after a transient failure. Its retry then runs
 // under the new key, and sends the provider a different StepKey.
 func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,8 @@ const FailedRequestWarning = "This key belongs to an HTTP request, so its client
 const (
 	unrecognizedFailureWarning = "Your code won't recognize this failure as a decline, so a saga that made this call won't release its funds, " +
 		"and a gRPC client receives UNKNOWN. To record a decline, call Operation.Resolve or Correct from your code."
-	compensatedWarning = "If the function compensated, for example by releasing reserved funds, its next run can pay without them."
+	compensatedWarning = "If the function compensated, for example by releasing reserved funds, its next run can pay without them. " +
+		"If its steps are more than two days old, that run stops with an unknown outcome."
 )
 
 // Warnings describes what can go wrong if an operator records f. If failsRequest is true, the caller shows

@@ -48,7 +48,7 @@ type produced struct {
 // The middleware has two defaults of its own, which you can override with opts:
 //
 //   - A failure under AtLeastOnce releases the key (idem.PolicyRelease), even if the operation uses
-//     idem.PolicyCache.
+//     idem.PolicyCache. A duplicate of a declined message can therefore still pay.
 //   - Because Watermill can't delay a redelivery, the middleware waits up to [idem.DefaultMaxLease]
 //     for a message that another consumer is handling.
 //
