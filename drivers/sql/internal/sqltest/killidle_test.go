@@ -1,8 +1,11 @@
 package sqltest_test
 
 import (
+	"database/sql"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,16 +22,19 @@ import (
 type sessionStatements struct {
 	server       sqlconn.Server
 	lock, unlock string
-	countWaiters string
+	hasWaiter    func(db *sqlx.DB, gate int64) (bool, error)
 	prepareWait  string
 	wait         func(gate int64) string // doesn't return while another session holds the gate
 }
 
 var postgresSessions = sessionStatements{
-	server:       postgres.Dialect.Server,
-	lock:         "SELECT pg_advisory_lock(%d)",
-	unlock:       "SELECT pg_advisory_unlock(%d)",
-	countWaiters: "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted AND objid = %d",
+	server: postgres.Dialect.Server,
+	lock:   "SELECT pg_advisory_lock(%d)",
+	unlock: "SELECT pg_advisory_unlock(%d)",
+	hasWaiter: func(db *sqlx.DB, gate int64) (waits bool, err error) {
+		err = db.Get(&waits, "SELECT count(*) > 0 FROM pg_locks WHERE locktype = 'advisory' AND NOT granted AND objid = $1", gate)
+		return waits, err
+	},
 	// The server runs a held cursor's query during the commit.
 	prepareWait: "BEGIN; DECLARE held CURSOR WITH HOLD FOR SELECT pg_advisory_lock(%d)",
 	wait:        func(int64) string { return "COMMIT" },
@@ -36,11 +42,22 @@ var postgresSessions = sessionStatements{
 
 // Holding up a commit on MySQL would stall every other test, but the server lists a commit like any other running statement.
 var mysqlSessions = sessionStatements{
-	server:       mysql.Dialect.Server,
-	lock:         "DO GET_LOCK('idem:%d', 600)",
-	unlock:       "DO RELEASE_LOCK('idem:%d')",
-	countWaiters: "SELECT count(*) FROM information_schema.processlist WHERE state = 'User lock' AND info LIKE '%%idem:%d%%'",
-	wait:         func(gate int64) string { return fmt.Sprintf("DO GET_LOCK('idem:%d', 600)", gate) },
+	server: mysql.Dialect.Server,
+	lock:   "DO GET_LOCK('idem:%d', 600)",
+	unlock: "DO RELEASE_LOCK('idem:%d')",
+	hasWaiter: func(db *sqlx.DB, gate int64) (bool, error) {
+		type process struct {
+			State sql.NullString `db:"State"`
+			Info  sql.NullString `db:"Info"`
+		}
+		// Reading information_schema.processlist fails while any session's statement has binary data.
+		var processes []process
+		err := db.Unsafe().Select(&processes, "SHOW FULL PROCESSLIST")
+		return slices.ContainsFunc(processes, func(p process) bool {
+			return p.State.String == "User lock" && strings.Contains(p.Info.String, fmt.Sprint("idem:", gate))
+		}), err
+	},
+	wait: func(gate int64) string { return fmt.Sprintf("DO GET_LOCK('idem:%d', 600)", gate) },
 }
 
 // Ending a commit that waits for a standby would expose writes that a failover can lose.
@@ -69,8 +86,12 @@ func TestOrphanedSessionIsKilledOnlyOnceItIsIdle(t *testing.T) {
 			}
 			ended := make(chan error, 1)
 			go func() { ended <- inOrphan(s.wait(gate)) }()
-			for waiters := 0; waiters == 0 && len(ended) == 0; time.Sleep(5 * time.Millisecond) {
-				testenv.Must(t, db.Get(&waiters, fmt.Sprintf(s.countWaiters, gate)))
+			for ; len(ended) == 0; time.Sleep(5 * time.Millisecond) {
+				waits, err := s.hasWaiter(db, gate)
+				testenv.Must(t, err)
+				if waits {
+					break
+				}
 			}
 
 			if found, err := killIfIdle(); !found || err != nil {
