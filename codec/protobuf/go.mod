@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261230045139-1c1f1ebd4bc3
+require github.com/idem-go/idem v0.0.0-20261230104759-fb8321ef8642
 
 require google.golang.org/protobuf v1.33.0
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20261230045139-1c1f1ebd4bc3
+	github.com/idem-go/idem v0.0.0-20261230104759-fb8321ef8642
 	go.uber.org/goleak v1.3.0
 )
 
