@@ -2,6 +2,7 @@ package sdks_test
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -18,15 +19,24 @@ func viewReceipt(r *receiptpb.Receipt) string {
 	return fmt.Sprint(r.GetId(), r.GetCents(), r.HasCents(), r.HasFee())
 }
 
+// hasRaceDetectorData reports whether protobuf added its data for the race detector to each message. The default codec
+// can't store that, so it refuses the type instead of logging a loss.
+func hasRaceDetectorData() bool {
+	field, found := reflect.TypeFor[receiptpb.Receipt]().FieldByName("XXX_raceDetectHookData")
+	return found && field.Type.Size() > 0
+}
+
 func TestOpaqueMessageNeverDiffersSilently(t *testing.T) {
 	t.Parallel()
-	replaytest.Run(t, replaytest.Setting{}, fragile("receipt", newReceipt(), viewReceipt))
+	replaytest.Run(t, replaytest.Setting{RefusesTypes: hasRaceDetectorData()}, fragile("receipt", newReceipt(), viewReceipt))
 }
 
 func TestWarningAboutAnOpaqueMessageNamesTheCodecThatStoresIt(t *testing.T) {
 	t.Parallel()
-	_, log := replay(t, newReceipt())
-	wantOneWarning(t, log, "codec/protobuf")
+	if !hasRaceDetectorData() {
+		_, log := replay(t, newReceipt())
+		wantOneWarning(t, log, "codec/protobuf")
+	}
 
 	// The middleware's own types aren't messages, so it refuses this codec.
 	advised := replaytest.Setting{Options: []idem.OperationOption{idem.WithCodec(protobuf.New())}, RefusesTypes: true}
