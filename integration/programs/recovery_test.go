@@ -3,11 +3,13 @@ package programs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,6 +65,17 @@ func TestRecoveryPrograms(t *testing.T) {
 	})
 }
 
+func TestRecoveryLosesNoPaymentWhenRepliesAreLate(t *testing.T) {
+	t.Parallel()
+	for _, seed := range []uint64{1, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCohort(t, stores.InMemory, seed, cohortSize)
+			c.postponeReplyDelay = 3 * time.Second // longer than Resume's pause between two polls
+			c.play(seed)
+		})
+	}
+}
+
 // cohort is a group of payments that go through the same rounds. Between two rounds, minutes or days pass.
 type cohort struct {
 	t        *testing.T
@@ -70,6 +83,8 @@ type cohort struct {
 	jump     jumpFunc
 	payments map[string]*payment
 	services [len(setups)]*service
+
+	postponeReplyDelay time.Duration
 }
 
 // service is an operation with its wrapped function.
@@ -149,7 +164,7 @@ func (c *cohort) pass(d time.Duration) {
 		testenv.Must(c.t, err)
 	}
 	for i := range setups {
-		c.services[i] = c.newService(i, &unreliable{store, c.payments})
+		c.services[i] = c.newService(i, &unreliable{store, c.payments, c.postponeReplyDelay})
 	}
 	c.each(func(p *payment, _ *service) { p.notef("%v pass", d) })
 }
@@ -196,25 +211,44 @@ func restoreTenant(ctx context.Context, values map[string]string) (context.Conte
 	return context.WithValue(ctx, tenantKey{}, values["tenant"]), nil
 }
 
-// resume runs Resume until it has seen all keys that are due.
+// resume resumes calls until none is due.
+//
+// It doesn't use Resume, because there's no telling when to stop that. A key leaves the list of due keys before its function
+// starts, and if Resume stops in between, the key has to wait for a lease.
 func (c *cohort) resume() {
+	for stalls := 0; ; {
+		anyWasDue, err := c.resumeOnce()
+		if errors.Is(err, context.DeadlineExceeded) && stalls < repeats {
+			stalls++
+			c.t.Logf("inconclusive because of a stall: ResumeOnce runs again after %v", err)
+			c.pass(20 * time.Minute) // the request that timed out may have postponed a key
+			continue
+		}
+		testenv.Must(c.t, err)
+		if !anyWasDue {
+			return
+		}
+	}
+}
+
+// resumeOnce calls ResumeOnce in all resumable services at the same time.
+func (c *cohort) resumeOnce() (anyWasDue bool, err error) {
+	var anyDue atomic.Bool
+	ctx := context.WithValue(c.t.Context(), anyDueKey{}, &anyDue)
+
 	var all sync.WaitGroup
+	errs := make([]error, len(c.services))
 	for i, s := range c.services {
 		if setups[i].resumable {
-			ctx, stop := context.WithCancel(c.t.Context())
-			all.Go(func() {
-				defer stop()
-				if err := s.Resume(context.WithValue(ctx, stopKey{}, stop)); err != nil {
-					c.t.Error(err)
-				}
-			})
+			all.Go(func() { errs[i] = s.ResumeOnce(ctx) })
 		}
 	}
 	all.Wait()
+	return anyDue.Load(), errors.Join(errs...)
 }
 
 type (
-	stopKey    struct{} // the value ends Resume
+	anyDueKey  struct{} // the value is an *atomic.Bool
 	leavingKey struct{} // the value is a *leavingClient
 )
 
@@ -229,7 +263,8 @@ type leavingClient struct {
 type unreliable struct {
 	driver.Driver
 
-	payments map[string]*payment
+	payments           map[string]*payment
+	postponeReplyDelay time.Duration
 }
 
 func (u *unreliable) Unwrap() driver.Driver { return u.Driver }
@@ -273,15 +308,16 @@ func (u *unreliable) Release(ctx context.Context, p driver.ReleaseParams) (drive
 	return u.Driver.Release(context.WithoutCancel(ctx), p)
 }
 
-// Unfinished ends Resume when no key is due.
+// Unfinished notes whether any key is due.
 func (u *unreliable) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
 	res, err := u.Driver.(driver.Resumer).Unfinished(ctx, p)
-	if err == nil && len(res.Keys) == 0 {
-		ctx.Value(stopKey{}).(context.CancelFunc)()
+	if len(res.Keys) > 0 {
+		ctx.Value(anyDueKey{}).(*atomic.Bool).Store(true)
 	}
 	return res, err
 }
 
 func (u *unreliable) Postpone(ctx context.Context, p driver.PostponeParams) (driver.PostponeResult, error) {
+	defer time.Sleep(u.postponeReplyDelay)
 	return u.Driver.(driver.Resumer).Postpone(ctx, p)
 }
