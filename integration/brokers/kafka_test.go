@@ -43,7 +43,7 @@ var kafkaBroker = broker{
 		dead := func(context.Context, *kgo.Record, error) error { return nil }
 		return onKafka(do.Address, func(client *kgo.Client) error { return idemkafka.Run(ctx, client, handle, dead) },
 			kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(do.Topic), kgo.DisableAutoCommit(), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-			kgo.SessionTimeout(time.Second), kgo.HeartbeatInterval(200*time.Millisecond), kgo.FetchMaxWait(200*time.Millisecond),
+			kgo.SessionTimeout(time.Second), kgo.HeartbeatInterval(200*time.Millisecond),
 			kgo.FetchMaxPartitionBytes(2000)) // commit after every few messages
 	},
 	left: func(ctx context.Context, do task, _ bool) (n int, err error) {

@@ -127,7 +127,7 @@ func kafkaQueue(t *testing.T, orders []order) queue {
 		}
 		dead := func(ctx context.Context, _ *kgo.Record, _ error) error { return ctx.Err() }
 		return onKafka(address, func(c *kgo.Client) error { return idemkafka.Run(ctx, c, handle, dead) },
-			kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(), kgo.FetchMaxWait(200*time.Millisecond))
+			kgo.ConsumerGroup("billing"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit())
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/riverqueue/river"
@@ -37,10 +36,6 @@ func riverSchema(t *testing.T) (*pgxpool.Pool, *river.Config) {
 	config := &river.Config{
 		Schema: testenv.UniqueName(), Logger: slog.New(slog.DiscardHandler), Workers: river.NewWorkers(),
 		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 1}},
-
-		// These settings only shorten waits. TestOnly starts the maintenance services without a random delay.
-		TestOnly:          true,
-		FetchPollInterval: 100 * time.Millisecond,
 	}
 	_, err = pool.Exec(ctx, "CREATE SCHEMA "+config.Schema)
 	testenv.Must(t, err)

@@ -142,7 +142,7 @@ func viaKafka(t *testing.T, op *idem.Operation, fn work) string {
 	testenv.Must(t, err)
 	defer cluster.Close()
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("payments"),
-		kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(50*time.Millisecond))
+		kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	testenv.Must(t, err)
 	defer client.Close()
 	testenv.Must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}).FirstErr())

@@ -116,9 +116,8 @@ func TestTaskOfAServerRunsOnce(t *testing.T) {
 		return nil
 	})))
 	server := asynq.NewServer(redis, asynq.Config{
-		Queues: map[string]int{queue: 1}, LogLevel: asynq.FatalLevel, DelayedTaskCheckInterval: 50 * time.Millisecond, Concurrency: 1,
-		TaskCheckInterval: 20 * time.Millisecond,
-		RetryDelayFunc:    idemasynq.RetryDelay(func(int, error, *asynq.Task) time.Duration { return 0 }),
+		Queues: map[string]int{queue: 1}, LogLevel: asynq.FatalLevel, Concurrency: 1,
+		RetryDelayFunc: idemasynq.RetryDelay(func(int, error, *asynq.Task) time.Duration { return 0 }),
 	})
 	for range 3 {
 		_, err := client.Enqueue(task("charge", "order-7"), asynq.Queue(queue), asynq.Retention(time.Hour))

@@ -39,7 +39,7 @@ func TestOutageOfTheStoreUsesUpNoRetries(t *testing.T) {
 	})
 	over := make(chan error, 10)
 	server := asynq.NewServer(redis, asynq.Config{
-		Queues: map[string]int{queue: 1}, LogLevel: asynq.FatalLevel, TaskCheckInterval: 20 * time.Millisecond,
+		Queues: map[string]int{queue: 1}, LogLevel: asynq.FatalLevel,
 		ErrorHandler: asynq.ErrorHandlerFunc(func(_ context.Context, _ *asynq.Task, err error) { over <- err }),
 	})
 	_, err = client.Enqueue(task("charge", "order-7"), asynq.Queue(queue), asynq.MaxRetry(1))
