@@ -28,13 +28,18 @@ postgres_install() {
 
 postgres_init() { # DIR
   local data=$1/data.new
-  # The server does not check passwords: that would cost a client with the race detector milliseconds for each
-  # connection.
   "${as_user[@]}" initdb --pgdata="$data" --username=idem --auth=trust --no-locale --encoding=UTF8
+  # The server checks the password of every role except idem, which most tests use. With the race detector, the check
+  # costs a client milliseconds for each connection.
+  cat >"$data/pg_hba.conf" <<'CONF'
+host all,replication idem 127.0.0.1/32 trust
+host all all 127.0.0.1/32 scram-sha-256
+CONF
   # All settings for durability keep their safe defaults, because the tests rely on them.
   cat >>"$data/postgresql.conf" <<'CONF'
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
+password_encryption = 'scram-sha-256'
 max_connections = 400
 max_prepared_transactions = 20
 CONF
