@@ -216,9 +216,10 @@ func restoreTenant(ctx context.Context, values map[string]string) (context.Conte
 // It doesn't use Resume, because there's no telling when to stop that. A key leaves the list of due keys before its function
 // starts, and if Resume stops in between, the key has to wait for a lease.
 func (c *cohort) resume() {
+	const maxStalls = 5
 	for stalls := 0; ; {
 		anyWasDue, err := c.resumeOnce()
-		if errors.Is(err, context.DeadlineExceeded) && stalls < repeats {
+		if errors.Is(err, context.DeadlineExceeded) && stalls < maxStalls {
 			stalls++
 			c.t.Logf("inconclusive because of a stall: ResumeOnce runs again after %v", err)
 			c.pass(20 * time.Minute) // the request that timed out may have postponed a key

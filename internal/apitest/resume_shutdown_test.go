@@ -50,3 +50,24 @@ func TestShutdownJustBeforeACallIsResumedDelaysItByOnlyALease(t *testing.T) {
 		c.wantOneCharge(t)
 	})
 }
+
+func TestShutdownDoesNotCancelAResumedFunction(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		new(checkout).halfDone(t, operationOn(t, store, idem.AtLeastOnce), idem.Resumable())
+
+		resumeCtx, stop := context.WithCancel(t.Context())
+		defer stop()
+		op := operationOn(t, store, idem.AtLeastOnce)
+		_, err := idem.Wrap(op, "checkout", cartID, func(ctx context.Context, in cart) (int, error) {
+			stop()
+			time.Sleep(time.Second)
+			return in.Cents, ctx.Err()
+		}, idem.Resumable())
+		testenv.Must(t, err)
+
+		testenv.Must(t, op.Resume(resumeCtx))
+		cartRecord(t, op, driver.StateCompleted)
+	})
+}
