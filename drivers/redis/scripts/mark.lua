@@ -2,6 +2,7 @@
 -- long as the key. Returns OK, or REFUSED if the generation has ended.
 
 if is == 0 or generation ~= ARGV[1] + 0 or state == COMPLETED then
+  -- include refuse_on_replica.lua
   return {REFUSED}
 end
 local before = flags

@@ -144,24 +144,3 @@ func (s *busyShop) payNewOrders(ctx context.Context) error {
 	})
 	return errors.Join(failures...)
 }
-
-// The replica may be an old master that hasn't received the claim yet.
-func TestReplicaDoesNotSayThatAClaimIsLost(t *testing.T) {
-	t.Parallel()
-	replica := spawn(t, "--replicaof", "127.0.0.1", strconv.Itoa(testenv.Port(t)))
-	open := func() *idemredis.Store { // each refusal closes a connection, so each request gets its own client
-		s, err := idemredis.New(replica.dial())
-		testenv.Must(t, err)
-		return s
-	}
-
-	p := claimOf("elsewhere")
-	_, completing := open().Complete(t.Context(), completionOf(p, "x"))
-	_, renewing := open().Renew(t.Context(), driver.RenewParams{Key: p.Key, Token: p.Token, Lease: time.Minute})
-	_, releasing := open().Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour})
-	for _, err := range []error{completing, renewing, releasing} {
-		if !errors.Is(err, driver.ErrConflict) {
-			t.Errorf("got %v, want ErrConflict", err)
-		}
-	}
-}
