@@ -30,7 +30,7 @@ type clientWriter struct {
 	*echo.Response
 
 	request *http.Request
-	writer  http.ResponseWriter // what the response wrote to when the request arrived
+	writer  http.ResponseWriter // what the response writes to for this request
 }
 
 func (w *clientWriter) target() http.ResponseWriter {
@@ -42,7 +42,13 @@ func (w *clientWriter) target() http.ResponseWriter {
 
 func (w *clientWriter) Header() http.Header { return w.target().Header() }
 
-func (w *clientWriter) WriteHeader(status int) { w.target().WriteHeader(status) }
+func (w *clientWriter) WriteHeader(status int) {
+	target := w.target()
+	target.WriteHeader(status)
+	if response, ok := target.(*echo.Response); ok && response == w.Response {
+		w.writer = response.Writer // a Before hook may have installed another, such as a compressor
+	}
+}
 
 func (w *clientWriter) Write(p []byte) (int, error) { return w.target().Write(p) }
 

@@ -101,22 +101,30 @@ func TestEchoNeverSendsIdemsLateResponseToTheNextClient(t *testing.T) {
 // A different writer doesn't prove that echo reused the response, because middleware can replace it too.
 func TestEchoWritesThroughAWriterThatAHookInstalls(t *testing.T) {
 	t.Parallel()
-	installed := httptest.NewRecorder()
-	replaceWriter := func(next echo.HandlerFunc) echo.HandlerFunc {
-		return func(c echo.Context) error {
-			response := c.Response()
-			response.Before(func() { response.Writer = installed })
-			return next(c)
-		}
-	}
-	app := echo.New()
-	app.POST("/pay", func(c echo.Context) error {
-		return c.String(http.StatusCreated, "ann's receipt")
-	}, replaceWriter, idemecho4.Middleware(protectByCustomer(t, spy.New(t))))
+	for name, work := range map[string]time.Duration{"in time": 0, "after a deadline": 2 * timeLimit} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				installed := httptest.NewRecorder()
+				replaceWriter := func(next echo.HandlerFunc) echo.HandlerFunc {
+					return func(c echo.Context) error {
+						response := c.Response()
+						response.Before(func() { response.Writer = installed })
+						return next(c)
+					}
+				}
+				app := echo.New()
+				app.POST("/pay", func(c echo.Context) error {
+					time.Sleep(work)
+					return c.String(http.StatusCreated, "ann's receipt")
+				}, replaceWriter, middleware.ContextTimeout(timeLimit), idemecho4.Middleware(protectByCustomer(t, spy.New(t))))
 
-	postAs(app, "ann", "/pay")
-	if installed.Code != http.StatusCreated || installed.Body.String() != "ann's receipt" {
-		t.Errorf("the hook's writer received %d %q, want the whole response", installed.Code, installed.Body)
+				postAs(app, "ann", "/pay")
+				if installed.Code != http.StatusCreated || installed.Body.String() != "ann's receipt" {
+					t.Errorf("the hook's writer received %d %q, want the whole response", installed.Code, installed.Body)
+				}
+			})
+		})
 	}
 }
 
