@@ -1,0 +1,79 @@
+package sdks_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/anthropics/anthropic-sdk-go"
+	"github.com/openai/openai-go"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// completionWithANewField has a field that the API added after the SDK was generated.
+var completionWithANewField = strings.Replace(completionBody, `"content":null`, `"content":null,"annotations":[]`, 1)
+
+// The manual rules out request types for this reason.
+func TestJobThatCannotReadItsRequestIsKeptAndReported(t *testing.T) {
+	t.Parallel()
+	runJob(t, decode[anthropic.Message](t, messageBody).ToParam()).wantWaiting(t)
+}
+
+// The manual rules out responses as inputs for this reason, even if the job reads only exported fields.
+func TestJobThatCannotReadItsResponseIsKeptAndReported(t *testing.T) {
+	t.Parallel()
+	runJob(t, decode[openai.ChatCompletion](t, completionWithANewField)).wantWaiting(t)
+}
+
+func TestJobRunsWithAWrappedResponseThatHasANewField(t *testing.T) {
+	t.Parallel()
+	j := runJob(t, *decode[Completion](t, completionWithANewField))
+	if !j.ran.Load() || len(j.log.Lines("ignored field")) > 0 {
+		t.Errorf("got the log %q (ran: %t), want the job to run without a warning", j.log.Lines(), j.ran.Load())
+	}
+}
+
+const (
+	jobName = "answer"
+	jobKey  = "turn-7"
+)
+
+type job struct {
+	op  *idem.Operation
+	log testenv.Log
+	ran atomic.Bool
+}
+
+// runJob enqueues a job, and returns once its first attempt is over.
+func runJob[T any](t *testing.T, input T) *job {
+	t.Helper()
+	j := new(job)
+	j.op = stores.Operation(t, "jobs", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(j.log.Logger()))
+	enqueue, err := idem.Later(j.op, jobName, idem.KeyOf(func(T) string { return jobKey }), func(context.Context, T) error {
+		j.ran.Store(true)
+		return nil
+	})
+	testenv.Must(t, err)
+	testenv.Must(t, enqueue(t.Context(), input))
+	testenv.Must(t, j.op.Drain(t.Context()))
+	return j
+}
+
+func (j *job) wantWaiting(t *testing.T) {
+	t.Helper()
+	if j.ran.Load() {
+		t.Error("the job ran with a copy that differs from its input")
+	}
+	if len(j.log.Lines("not resumed", ",json")) != 1 {
+		t.Errorf("got the log %q, want the message that the manual describes", j.log.Lines())
+	}
+	record, found, err := j.op.Inspect(t.Context(), jobKey, idem.WithScope(jobName))
+	if err != nil || !found || record.State != driver.StateReleased {
+		t.Errorf("got %+v, %v; want a waiting job", record, err)
+	}
+}
