@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261230104759-fb8321ef8642
+	github.com/idem-go/idem v0.0.0-20261230194242-49ca51e7b5d3
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemnats
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261230104759-fb8321ef8642
+	github.com/idem-go/idem v0.0.0-20261230194242-49ca51e7b5d3
 	github.com/nats-io/nats-server/v2 v2.10.22
 	github.com/nats-io/nats.go v1.46.1
 )

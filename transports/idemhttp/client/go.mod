@@ -5,7 +5,7 @@ go 1.25.0
 require github.com/cenkalti/backoff/v5 v5.0.2
 
 require (
-	github.com/idem-go/idem v0.0.0-20261230104759-fb8321ef8642
+	github.com/idem-go/idem v0.0.0-20261230194242-49ca51e7b5d3
 	github.com/jmoiron/sqlx v1.3.5
 	modernc.org/sqlite v1.50.1
 )
