@@ -207,9 +207,18 @@ func (s Setup) depart(
 	v := s.Serve(t, opts...)
 	returned := make(chan struct{})
 	once := sync.OnceFunc(func() { close(returned) })
+	var departure sync.Once // the retry's client stays
 	v.Handler = func(w http.ResponseWriter, r *http.Request) {
 		defer once()
-		handle(w, r, func() { cancel(); <-noticed })
+		handle(w, r, func() {
+			departure.Do(func() {
+				cancel()
+				<-noticed
+				if s.Guarantee == idem.ExactlyOnce {
+					<-r.Context().Done() // it ends a moment after the server's context, and the handler could commit in between
+				}
+			})
+		})
 	}
 	_, _ = v.Try(ctx, Request{Key: "k"}) // the client may get a response or an error
 	<-returned
