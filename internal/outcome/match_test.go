@@ -26,3 +26,13 @@ func TestMajorVersionsDoNotCountInNames(t *testing.T) {
 		}
 	}
 }
+
+func TestCompilersNumberForALocalTypeDoesNotCount(t *testing.T) {
+	t.Parallel()
+	own := &Type{Name: "shop.Page[shop.receipt·12]"}
+	for stored, want := range map[string]Match{"shop.Page[shop.receipt·1]": Same, "shop.Page[shop.refund·12]": Other} {
+		if got := own.Match(stored); got != want {
+			t.Errorf("stored as %s: got the match %d, want %d", stored, got, want)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"testing"
 )
 
 // Log keeps the lines of a logger. It may be used concurrently.
@@ -37,4 +38,12 @@ func (l *Log) Lines(texts ...string) (found []string) {
 		}
 	}
 	return found
+}
+
+// WantLines fails the test unless exactly n lines contain all the given texts.
+func (l *Log) WantLines(tb testing.TB, n int, texts ...string) {
+	tb.Helper()
+	if got := len(l.Lines(texts...)); got != n {
+		tb.Errorf("got %d lines with %q, want %d; the log is:\n%s", got, texts, n, strings.Join(l.Lines(), ""))
+	}
 }

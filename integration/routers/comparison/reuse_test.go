@@ -82,6 +82,9 @@ func TestEchoNeverSendsIdemsLateResponseToTheNextClient(t *testing.T) {
 						close(nextClientArrived)
 						time.Sleep(time.Hour)
 						synctest.Wait()
+						if header := c.Response().Header(); len(header) > 0 {
+							t.Errorf("bob's response has ann's headers: %v", header)
+						}
 						return c.String(http.StatusOK, "bob's balance")
 					})
 

@@ -245,7 +245,9 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 func TestDeadlineOfABodyIsRenewedForEachPartAndEndsWithIt(t *testing.T) {
 	t.Parallel()
 	w := &deadlines{ResponseWriter: httptest.NewRecorder()}
+	var served atomic.Bool
 	g := before(t, "", func(http.ResponseWriter, *http.Request) {
+		served.Store(true)
 		if deadline := w.current.Load(); deadline == nil || !deadline.IsZero() {
 			t.Errorf("got the deadline %v while the service works, want none", deadline)
 		}
@@ -262,6 +264,9 @@ func TestDeadlineOfABodyIsRenewedForEachPartAndEndsWithIt(t *testing.T) {
 	}))
 	r.Header.Set("Idempotency-Key", "k")
 	g.ServeHTTP(w, r)
+	if parts <= 3 || !served.Load() {
+		t.Errorf("the body was read %d times, and the service was called: %v; want the whole body to reach the service", parts, served.Load())
+	}
 }
 
 func TestSlowUploadOutlastsTheTimeout(t *testing.T) {

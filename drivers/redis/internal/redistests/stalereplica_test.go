@@ -69,6 +69,60 @@ func TestSagaSurvivesAnyOneRequestToAStaleReplica(t *testing.T) {
 	}
 }
 
+func TestSagaSurvivesAReplicaWithAnOlderRecordOfItsKey(t *testing.T) {
+	t.Parallel()
+	for name, olderGeneration := range map[string]bool{"an attempt that dropped its input": false, "a forgotten generation": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := t.Context()
+			master, replica := spawn(t).dial(), spawn(t).dial()
+			s := setupOn(t, master)
+			failOnce := func(unfinished bool) {
+				p := claimOf("order-7")
+				p.Input = []byte("cart")
+				s.mustClaim(p, driver.DecisionClaimed)
+				testenv.Must(t, testenv.ErrorOf(s.Release(ctx, driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour, Unfinished: unfinished})))
+			}
+
+			failOnce(olderGeneration)
+			recordKey := s.physical(key("order-7"))
+			older, err := do(t, master, "GET", recordKey).ToString()
+			testenv.Must(t, err)
+			do(t, replica, "SET", recordKey, older)
+			do(t, replica, "REPLICAOF", "127.0.0.1", strconv.Itoa(testenv.Port(t)))
+			if olderGeneration {
+				do(t, master, "FLUSHALL")
+			}
+			failOnce(true)
+
+			due := driver.UnfinishedParams{Scope: key("order-7").Scope, Limit: 10}
+			testenv.Must(t, testenv.ErrorOf(s.Unfinished(ctx, due))) // loads the scripts
+			for stale := 1; ; stale++ {
+				client := &halfSwitchedClient{Client: master, oldMaster: replica, staleRequest: stale}
+				_, _ = s.on(client).Unfinished(ctx, due)
+				if found, err := s.Unfinished(ctx, due); err != nil || len(found.Keys) != 1 {
+					t.Fatalf("request %d was stale: got %d unfinished keys and %v, want the saga", stale, len(found.Keys), err)
+				}
+				if client.requests < stale {
+					return
+				}
+			}
+		})
+	}
+}
+
+// The write that detects a replica can also fail on a master, whose records are up to date.
+func TestMasterThatRefusesWritesStillSaysThatAClaimIsLost(t *testing.T) {
+	t.Parallel()
+	for _, restriction := range [][]string{{"CONFIG", "SET", "maxmemory", "1"}, {"ACL", "SETUSER", "default", "-setrange"}} {
+		s := setupOn(t, spawn(t).dial())
+		do(t, s.client, restriction...)
+		if _, err := s.Complete(t.Context(), completionOf(claimOf("elsewhere"), "x")); !errors.Is(err, driver.ErrLost) {
+			t.Errorf("after %v: got %v, want ErrLost", restriction, err)
+		}
+	}
+}
+
 // A dashboard may count unfinished calls on a replica.
 func TestReplicaListsTheUnfinishedKeysThatItHas(t *testing.T) {
 	t.Parallel()
