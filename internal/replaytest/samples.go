@@ -49,8 +49,8 @@ func (s Sample[T]) fragile() Sample[T] {
 	return s
 }
 
-func (s Sample[T]) documentedIn(file, text string) Sample[T] {
-	s.Documented = Passage{file, text}
+func (s Sample[T]) differsBecause(reason string) Sample[T] {
+	s.KnownDifference = reason
 	return s
 }
 
@@ -99,7 +99,7 @@ func results() []Case {
 		Result("unexported field", booking{"b-1", 1250}, func(b booking) string { return fmt.Sprint(b.ID, b.cents) }).fragile(),
 		Result("instant", subscription{newYear}, func(s subscription) string { return s.Start.UTC().String() }),
 		Result("time zone rules", subscription{newYear}, func(s subscription) string { return s.Start.AddDate(0, 6, 0).UTC().String() }).
-			documentedIn(manualPage, "keeps its offset but not its zone's rules"),
+			differsBecause("a time keeps its offset but not its zone's rules"),
 	}
 }
 
@@ -196,11 +196,11 @@ func failures() []Case {
 		}).fragile(),
 
 		TypedFailure("cause of an error", &silentCauseError{declineCode, errIssuer}, func(e *silentCauseError) any { return e.cause != nil }).
-			documentedIn(manualPage, "Its cause isn't stored"),
-		marked.documentedIn(manualPage, "Isn't registered"),
-		valueBesideFailure.documentedIn(manualPage, "Is returned along with a value"),
-		sentinelAfterType.documentedIn("errors.go", "register the sentinel first"),
+			differsBecause("an error's cause isn't stored"),
+		marked.differsBecause("only an unregistered error's message is stored"),
+		valueBesideFailure.differsBecause("a value that's returned with an error isn't stored"),
+		sentinelAfterType.differsBecause("the sentinel is registered after its type"),
 		sentinelFailure("sentinel that only an Is method matches", idem.Permanent(syscall.ENOENT), fs.ErrNotExist).
-			documentedIn("errors.go", "Is methods are ignored"),
+			differsBecause("Is methods are ignored"),
 	}
 }

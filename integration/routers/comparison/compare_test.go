@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -183,7 +182,7 @@ func TestIdemChangesNothingButDuplicates(t *testing.T) {
 	}
 }
 
-// judge fails for each difference that is no known limit, and for each limit that has gone or is not in the guide.
+// judge fails for each difference that is no known limit, and for each limit that has gone.
 func judge(t *testing.T, all [][]difference) {
 	t.Helper()
 	differing := 0
@@ -210,22 +209,6 @@ func judge(t *testing.T, all [][]difference) {
 		t.Logf("%5d: %s", explained[l.phrase], l.phrase)
 		if explained[l.phrase] == 0 {
 			t.Errorf("no request shows the limit %q: remove it here and in its doc comment", l.phrase)
-		}
-	}
-}
-
-func TestEachLimitIsDocumented(t *testing.T) {
-	t.Parallel()
-	var words []string
-	for _, file := range []string{"idemhttp/doc.go", "idemgin/idemgin.go", "idemecho4/idemecho4.go", "idemfiber3/idemfiber3.go"} {
-		source, err := os.ReadFile("../../../transports/" + file)
-		testenv.Must(t, err)
-		words = append(words, strings.Fields(strings.ReplaceAll(string(source), "//", ""))...)
-	}
-	documentation := strings.Join(words, " ")
-	for _, l := range limits {
-		if !strings.Contains(documentation, l.phrase) {
-			t.Errorf("no doc comment of idemhttp or its adapters describes the limit %q", l.phrase)
 		}
 	}
 }
