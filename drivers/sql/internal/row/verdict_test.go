@@ -13,9 +13,9 @@ import (
 
 func us(v int64) sql.NullInt64 { return sql.NullInt64{Int64: v, Valid: true} }
 
-// TestJudge covers cases that would take ten minutes with a real clock, and the exact times at which a lease or a
+// TestEvaluateClaim covers cases that would take ten minutes with a real clock, and the exact times at which a lease or a
 // retention ends.
-func TestJudge(t *testing.T) {
+func TestEvaluateClaim(t *testing.T) {
 	t.Parallel()
 	const now, unit = int64(1_700_000_000_000_000), int64(1000)
 	var mine, theirs driver.Token
@@ -95,7 +95,7 @@ func TestJudge(t *testing.T) {
 		if now <= v.From || now > v.Until {
 			t.Errorf("%s: the verdict is not valid now, but from %d until %d", what, v.From-now, v.Until-now)
 		}
-		// The verdict must be valid for as long as judge would return the same one, and not longer.
+		// The verdict must be valid for as long as EvaluateClaim would return the same one, and not longer.
 		for _, at := range []int64{v.From, v.Until + 1} {
 			if at <= 0 || at == Forever || v.Until == Forever && at != v.From {
 				continue
@@ -103,13 +103,13 @@ func TestJudge(t *testing.T) {
 			other := *c.r
 			other.Now = at
 			if w, err := EvaluateClaim(&other, p); err == nil && w.Result.Decision == take && (w.State == rules.Free) == fresh {
-				t.Errorf("%s: judge returns the same verdict at %d, but the verdict is not valid then", what, at-now)
+				t.Errorf("%s: EvaluateClaim returns the same verdict at %d, but the verdict is not valid then", what, at-now)
 			}
 		}
 	}
 }
 
-func TestJudgeRecognisesTheTokenOfAClaim(t *testing.T) {
+func TestRepeatedClaimIsRecognizedByItsToken(t *testing.T) {
 	t.Parallel()
 	var mine driver.Token
 	mine[0] = 1
