@@ -34,6 +34,9 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 		return err
 	})
 
+	// This catches changes that would break requests in flight. Run the test with IDEMTEST_SAVE=1 to save the first version.
+	earlierVersions := idemtest.WithEarlierVersions("testdata/subscribe")
+
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		s := newService(p.Store(), simulatedProviders(p))
 		p.Resume(s.orders)
@@ -44,7 +47,7 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 		request.Header.Set("X-Customer", "ann")
 		request.Header.Set("Idempotency-Key", "order-7")
 		return idemtest.HTTP(http.HandlerFunc(s.postSubscription), request)
-	}, emptyStore, rowForEachCharge)
+	}, emptyStore, rowForEachCharge, earlierVersions)
 }
 
 func simulatedProviders(p *idemtest.Process) providers {
