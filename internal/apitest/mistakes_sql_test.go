@@ -66,6 +66,10 @@ func TestCommitWithoutAResultCannotBeCorrectedToNotRun(t *testing.T) {
 	_ = pay()
 	wantError(t, pay(), idem.ErrResultOmitted)
 
-	wantError(t, op.Correct(ctx, "order-7", idem.NotRun()), idem.ErrConfig)
+	record, _, err := op.Inspect(ctx, "order-7")
+	testenv.Must(t, err)
+	err = op.Correct(ctx, "order-7", idem.NotRun(), idem.IfUnchanged(record))
+	wantError(t, err, idem.ErrConfig)
+	testenv.WantMessage(t, err, "transaction committed")
 	wantError(t, pay(), idem.ErrResultOmitted)
 }
