@@ -67,8 +67,7 @@ func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })
 		if !supported && slices.Contains(names, guaranteeName(g)) {
-			problem := fmt.Sprintf("The %s store does not support %s. Use a different guarantee or store, "+
-				"but at-least-once can repeat an effect, and a new store has no records of earlier calls.", h.Driver, guaranteeName(g))
+			problem := fmt.Sprintf("The %s store does not support %s.", h.Driver, guaranteeName(g))
 			h.Guarantees = append(h.Guarantees, admin.Fitness{Guarantee: g, Problem: problem})
 		}
 	}

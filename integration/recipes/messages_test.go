@@ -58,7 +58,7 @@ func TestMessageAboutRefusalsKeepsTheirWritesFromCommitting(t *testing.T) {
 		t.Helper()
 		p := s.start()
 		_, err := idem.New("transfers", p.store, idem.ExactlyOnce, declines)
-		expectAdvice(t, err, "return it as a result before you write anything", "a result commits your writes")
+		expectAdvice(t, err, "if a refusal must be final", "declare-failures.md#failures-under-exactlyonce")
 
 		s.exec("INSERT INTO ledger (entry) VALUES ('100')")
 		transfers := p.op("transfers", idem.ExactlyOnce)
@@ -100,7 +100,7 @@ func (p *process) payOpenInvoices(stepName func(position int, invoice string) st
 func TestMessageAboutStepNamesLeavesNoInvoiceUnpaid(t *testing.T) {
 	t.Parallel()
 	err := newShop(t).start().payOpenInvoices(func(int, string) string { return "pay" })
-	expectAdvice(t, err, "its item's ID (never a loop's index)")
+	expectAdvice(t, err, "its item's ID")
 
 	followAndIgnore(t, "A, B", "A", func(t *testing.T, s *shop, follows bool) string {
 		t.Helper()
@@ -135,7 +135,7 @@ func TestMessageAboutStepNamesKeepsTheFailedCallFromPayingAgain(t *testing.T) {
 				return nil
 			}, idem.On(invoices))
 		}
-		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "finish this call and other unfinished ones manually", "idem resolve")
+		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "use-steps.md#name-the-steps")
 
 		if follows {
 			must(s.bank.pay("manually", "B"))
@@ -186,7 +186,7 @@ func TestMessageAboutAFormerKeyChargesEachCallerOnce(t *testing.T) {
 			return pay(customer, key, idem.WithScope(customer), idem.WithFingerprint(customer), wasUnscoped)
 		}
 		testenv.Must(t, pay("ann", "k"))
-		expectAdvice(t, payInScope("bob", "k"), "inspect the record", "have them use a new key if it isn't", "Operation.Forget, would run the request again")
+		expectAdvice(t, payInScope("bob", "k"), "inspect the record", "don't forget it", "rename-a-key.md#if-the-deployment-adds-a-principal")
 		expectAdvice(t, s.idem("show", "k"), "id of ann")
 
 		if follows {
@@ -227,7 +227,7 @@ func TestMessageAboutStepKeySparesACallThatSpansTheDeployment(t *testing.T) {
 			testenv.Must(t, payTwoSellers("finished", false))
 			s.bank.next(lostReply)
 			expect(t, "the unfinished call", payTwoSellers("unfinished", false), errTimeout)
-			expectAdvice(t, s.log.Lines("hazard"), "treats the second request as a duplicate", "only for calls that begin after the deployment", "pay again")
+			expectAdvice(t, s.log.Lines("hazard"), "treats the second request as a duplicate", "rename-a-key.md#change-only-new-requests", "pay again")
 
 			for range 2 {
 				for _, order := range []string{"finished", "unfinished", "new"} {
@@ -346,7 +346,7 @@ func TestMessageAboutTheGuaranteeForEnlistKeepsKeysFromExpiring(t *testing.T) {
 
 		opts := []idem.OperationOption{idem.WithOwnTransaction()}
 		_, err := idem.New("payments", e.store, idem.AtMostOnce, opts...)
-		expectAdvice(t, err, "lets a key run again after 24 hours", "rename-a-key.md#switch-a-route-to-enlist")
+		expectAdvice(t, err, "switching can repeat effects", "rename-a-key.md#switch-a-route-to-enlist")
 
 		if follows {
 			opts = append(opts, idem.WithRetention(idem.RetainForever))

@@ -35,8 +35,8 @@ func TestAdviceToAddAScopeWarnsThatStoredKeysChange(t *testing.T) {
 		"no scope to inherit":                     idem.Do(t.Context(), "k", nothing, idem.On(strict), idem.WithOuterScope()),
 		"a resumable function with outer scopes":  resumableWithOuterScope,
 	} {
-		if text := fmt.Sprint(advice); !strings.Contains(text, "run again") || !strings.Contains(text, "WithFormerKey") {
-			t.Errorf("%s: got %q, want it to warn that earlier calls run again, and to name WithFormerKey", situation, text)
+		if text := fmt.Sprint(advice); !strings.Contains(text, "run again") || !strings.Contains(text, ".md#") {
+			t.Errorf("%s: got %q, want it to warn that earlier calls run again, and to link to the remedy", situation, text)
 		}
 	}
 }
