@@ -6,6 +6,7 @@ import (
 
 	"github.com/idem-go/idem/conformance/internal/tiny"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/drift"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -23,7 +24,7 @@ func TestStatementsAndScriptsAnswerAsTheRulesDo(t *testing.T) {
 	for _, backend := range []testenv.Name{testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.MariaDB, testenv.Redis} {
 		t.Run(string(backend), func(t *testing.T) {
 			t.Parallel()
-			drift.Check(t, stores.NewPlace(t, backend).Open(t).Driver, 100)
+			drift.Check(t, allstores.NewPlace(t, backend).Open(t).Driver, 100)
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -30,31 +31,31 @@ func TestMemory(t *testing.T) {
 
 func TestSQLite(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, stores.NewPlace(t, testenv.SQLite), "sqlite", "sqlite")
+	checkSQL(t, allstores.NewPlace(t, testenv.SQLite), "sqlite", "sqlite")
 }
 
 func TestPostgres(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, stores.NewPlace(t, testenv.Postgres), "postgres", "pgx")
+	checkSQL(t, allstores.NewPlace(t, testenv.Postgres), "postgres", "pgx")
 }
 
 func TestMySQL(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, stores.NewPlace(t, testenv.MySQL), "mysql", "mysql")
+	checkSQL(t, allstores.NewPlace(t, testenv.MySQL), "mysql", "mysql")
 }
 
 func TestMariaDB(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, stores.NewPlace(t, testenv.MariaDB), "mysql", "mysql")
+	checkSQL(t, allstores.NewPlace(t, testenv.MariaDB), "mysql", "mysql")
 }
 
 // checkSQL checks a database. first names the Go driver for the first handle; others names the Go driver for the
 // remaining handles. One of those sends its requests in batches.
-func checkSQL(t *testing.T, place stores.Place, first, others string) {
+func checkSQL(t *testing.T, place allstores.Place, first, others string) {
 	t.Helper()
 	open := func(t testing.TB, name string) driver.Driver {
 		t.Helper()
-		store := stores.Place{Driver: name, DSN: place.DSN, Table: place.Table}.Open(t)
+		store := allstores.Place{Driver: name, DSN: place.DSN, Table: place.Table}.Open(t)
 		store.DB.SetMaxOpenConns(16)
 		store.DB.SetMaxIdleConns(16)
 		return store.Driver
@@ -76,7 +77,7 @@ func checkSQL(t *testing.T, place stores.Place, first, others string) {
 
 func TestRedis(t *testing.T) {
 	t.Parallel()
-	place := stores.NewPlace(t, testenv.Redis)
+	place := allstores.NewPlace(t, testenv.Redis)
 	histories.Check(t, conformance.Harness{
 		Open: func(t testing.TB) driver.Driver { t.Helper(); return place.Open(t).Driver },
 		Peer: func(t testing.TB, _ driver.Driver) driver.Driver { t.Helper(); return place.Open(t).Driver },

@@ -21,7 +21,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // crash tells a child process when to kill itself during a payment.
@@ -113,7 +113,7 @@ func TestConcurrentRetriesAfterAKillLeaveOneRowPerCustomer(t *testing.T) {
 			if err == nil || !strings.Contains(string(output), "crashing after status 201") {
 				t.Fatalf("the service ended with %v and %q, want a crash after a payment", err, output)
 			}
-			testenv.Must(t, stores.WantRows(db, "payments", c.rowsAfterKill))
+			testenv.Must(t, allstores.WantRows(db, "payments", c.rowsAfterKill))
 
 			responses := make([]*httptest.ResponseRecorder, 8)
 			var clients sync.WaitGroup
@@ -126,10 +126,10 @@ func TestConcurrentRetriesAfterAKillLeaveOneRowPerCustomer(t *testing.T) {
 					t.Errorf("got %d %s, want 201 %s", got.Code, got.Body, want)
 				}
 			}
-			testenv.Must(t, stores.WantRows(db, "payments", 1))
+			testenv.Must(t, allstores.WantRows(db, "payments", 1))
 
 			sendUntilFinal(t.Context(), handler, "bob")
-			testenv.Must(t, stores.WantRows(db, "payments", 2))
+			testenv.Must(t, allstores.WantRows(db, "payments", 2))
 		})
 	}
 }
@@ -163,12 +163,12 @@ func exploreWantingOneRow(t *testing.T, build func(*idemtest.Process) idemtest.C
 	var db *sqlx.DB
 	emptyStore := idemtest.WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
-		store, fresh := stores.SQL(tb, testenv.SQLite)
+		store, fresh := allstores.SQL(tb, testenv.SQLite)
 		db = fresh
 		db.MustExec("CREATE TABLE payments (id INTEGER PRIMARY KEY, amount BIGINT)")
 		return store
 	})
-	oneRow := idemtest.WithCheck(func(idemtest.End) error { return stores.WantRows(db, "payments", 1) })
+	oneRow := idemtest.WithCheck(func(idemtest.End) error { return allstores.WantRows(db, "payments", 1) })
 	idemtest.Explore(t, build, emptyStore, oneRow)
 }
 

@@ -18,8 +18,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/crowd"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const paymentsTable = "CREATE TABLE payments (id BIGSERIAL PRIMARY KEY, amount BIGINT)"
@@ -190,13 +190,13 @@ func exploreWantingOneRow(t *testing.T, build func(*idemtest.Process, service) i
 		s = newSQLiteService(tb)
 		return s.store
 	})
-	oneRow := idemtest.WithCheck(func(idemtest.End) error { return stores.WantRows(s.store.DB(), "payments", 1) })
+	oneRow := idemtest.WithCheck(func(idemtest.End) error { return allstores.WantRows(s.store.DB(), "payments", 1) })
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call { return build(p, s) }, emptyStore, oneRow)
 }
 
 func newSQLiteService(tb testing.TB) service {
 	tb.Helper()
-	store, db := stores.SQL(tb, testenv.SQLite)
+	store, db := allstores.SQL(tb, testenv.SQLite)
 	db.MustExec("CREATE TABLE payments (id INTEGER PRIMARY KEY, amount BIGINT)")
 	return service{db: db.DB, store: store.(*idemsql.Store)}
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 const (
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 // BenchmarkGateway compares first requests through `idem serve` on PostgreSQL with requests through the reverse proxy
 // of the standard library. See compareTurns for the metrics.
 func BenchmarkGateway(b *testing.B) {
-	place := stores.NewPlace(b, testenv.Postgres)
+	place := allstores.NewPlace(b, testenv.Postgres)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusCreated)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -23,7 +24,7 @@ const (
 func BenchmarkWaiters(b *testing.B) {
 	for _, name := range []testenv.Name{testenv.Redis, testenv.Postgres, testenv.MySQL} {
 		b.Run(string(name), func(b *testing.B) {
-			place := stores.NewPlace(b, name)
+			place := allstores.NewPlace(b, name)
 			ours := openAt(b, place)
 			defer holdKeys(b, openAt(b, place))()
 			new(tally).turn(b, 1, warmUp, withNewKey(ours))
@@ -57,7 +58,7 @@ func BenchmarkWaiters(b *testing.B) {
 
 // openAt returns an operation with its own connections. Its records expire soon, because nothing else removes them from
 // Redis.
-func openAt(b *testing.B, place stores.Place) *idem.Operation {
+func openAt(b *testing.B, place allstores.Place) *idem.Operation {
 	b.Helper()
 	store := place.Open(b)
 	if store.DB != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemstreams"
 )
@@ -84,7 +84,7 @@ var streamsBroker = broker{
 }
 
 func onRedis(address string, f func(c rueidis.Client) error) error {
-	server, err := stores.Place{DSN: address}.Dial()
+	server, err := allstores.Place{DSN: address}.Dial()
 	if err != nil {
 		return err
 	}

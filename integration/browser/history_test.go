@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -40,7 +41,7 @@ func pay(t *testing.T, op *idem.Operation, key string, err error, opts ...idem.E
 // succeeded, failed, running and unknown calls.
 func history(t *testing.T) (*idem.Operation, driver.Driver) {
 	t.Helper()
-	place := stores.NewPlace(t, testenv.SQLite)
+	place := allstores.NewPlace(t, testenv.SQLite)
 	store := place.Open(t)
 	d := store.Driver
 	on := func(name idem.Alias, g idem.Guarantee, owner string) *idem.Operation {

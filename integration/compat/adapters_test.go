@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 var lastRelease = baselines[len(baselines)-1]
@@ -33,7 +33,7 @@ func TestModulesOfTheLastReleaseCompileWithTheMainModule(t *testing.T) {
 // and Asynq.
 func TestModulesOfTheLastReleaseReplayRequestsWithTheMainModule(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{testenv.SQLite, testenv.Mongo, testenv.DynamoDB}, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, []testenv.Name{testenv.SQLite, testenv.Mongo, testenv.DynamoDB}, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		scenarios := []string{"exactly once", "sealed", "protobuf", "gateway", "grpc", "grpc status", "connect", "mcp", "watermill", "river", "asynq"}
 		want := readFixture(t, lastWithFullFixtures, store).Answers

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // dynamoDriver is what a place on DynamoDB has instead of the name of a SQL driver.
@@ -25,19 +25,19 @@ var timeAttributes = map[string]time.Duration{
 	"resume_at": time.Microsecond, "due_at": time.Microsecond, "ttl": time.Second,
 }
 
-func newDynamoPlace(t *testing.T) stores.Place {
+func newDynamoPlace(t *testing.T) allstores.Place {
 	t.Helper()
 	proxy := dynamo.NewProxy(t)
 	proxies.Store(proxy.URL, proxy)
-	return stores.Place{Driver: dynamoDriver, DSN: proxy.URL, Table: proxy.CreateTable(t)}
+	return allstores.Place{Driver: dynamoDriver, DSN: proxy.URL, Table: proxy.CreateTable(t)}
 }
 
-func proxyOf(place stores.Place) *dynamo.Proxy {
+func proxyOf(place allstores.Place) *dynamo.Proxy {
 	proxy, _ := proxies.Load(place.DSN)
 	return proxy.(*dynamo.Proxy)
 }
 
-func dumpDynamo(t *testing.T, place stores.Place) (items []string) {
+func dumpDynamo(t *testing.T, place allstores.Place) (items []string) {
 	t.Helper()
 	page := proxyOf(place).Call(t, "Scan", dynamo.Object{"TableName": place.Table, "ConsistentRead": true})
 	if page["LastEvaluatedKey"] != nil {
@@ -52,7 +52,7 @@ func dumpDynamo(t *testing.T, place stores.Place) (items []string) {
 	return items
 }
 
-func restoreDynamo(t *testing.T, place stores.Place, items []string, shift time.Duration) {
+func restoreDynamo(t *testing.T, place allstores.Place, items []string, shift time.Duration) {
 	t.Helper()
 	for _, text := range items {
 		var item map[string]dynamo.Object

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // fixture is the content of a store.
@@ -33,7 +33,7 @@ const age = time.Minute
 
 var timeColumns = []string{"claimed_at", "lease_end", "ended_at", "purge_at"}
 
-func dial(t *testing.T, place stores.Place) stores.Store {
+func dial(t *testing.T, place allstores.Place) allstores.Store {
 	t.Helper()
 	server, err := place.Dial()
 	testenv.Must(t, err)
@@ -41,7 +41,7 @@ func dial(t *testing.T, place stores.Place) stores.Store {
 	return server
 }
 
-func dump(t *testing.T, v *version, place stores.Place) *fixture {
+func dump(t *testing.T, v *version, place allstores.Place) *fixture {
 	t.Helper()
 	f := &fixture{Format: v.format, Written: time.Now().UTC()}
 	switch place.Driver {
@@ -90,7 +90,7 @@ func dump(t *testing.T, v *version, place stores.Place) *fixture {
 }
 
 // restore fills an empty store. It changes only the times of the records, so that they have the same age in each run.
-func (f *fixture) restore(t *testing.T, place stores.Place) {
+func (f *fixture) restore(t *testing.T, place allstores.Place) {
 	t.Helper()
 	shift := time.Since(f.Written) - age
 	switch place.Driver {
@@ -107,7 +107,7 @@ func (f *fixture) restore(t *testing.T, place stores.Place) {
 	}
 }
 
-func (f *fixture) restoreSQL(t *testing.T, place stores.Place, shift int64) {
+func (f *fixture) restoreSQL(t *testing.T, place allstores.Place, shift int64) {
 	t.Helper()
 	server := dial(t, place)
 	for _, statement := range f.Schema {

@@ -10,24 +10,24 @@ import (
 
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // mongoDriver is what a place on MongoDB has instead of the name of a SQL driver.
 const mongoDriver = "mongo"
 
-func newMongoPlace(t *testing.T) stores.Place {
+func newMongoPlace(t *testing.T) allstores.Place {
 	t.Helper()
 	url := testenv.Backend(t, testenv.Mongo)
-	return stores.Place{Driver: mongoDriver, DSN: url, Table: mongotest.Name(t, mongotest.Connect(t, url))}
+	return allstores.Place{Driver: mongoDriver, DSN: url, Table: mongotest.Name(t, mongotest.Connect(t, url))}
 }
 
-func collection(t *testing.T, place stores.Place) *mongo.Collection {
+func collection(t *testing.T, place allstores.Place) *mongo.Collection {
 	t.Helper()
 	return mongotest.Connect(t, place.DSN).Collection(place.Table)
 }
 
-func dumpMongo(t *testing.T, place stores.Place) (documents []string) {
+func dumpMongo(t *testing.T, place allstores.Place) (documents []string) {
 	t.Helper()
 	cursor, err := collection(t, place).Find(t.Context(), bson.D{})
 	testenv.Must(t, err)
@@ -42,7 +42,7 @@ func dumpMongo(t *testing.T, place stores.Place) (documents []string) {
 	return documents
 }
 
-func restoreMongo(t *testing.T, place stores.Place, documents []string, shift time.Duration) {
+func restoreMongo(t *testing.T, place allstores.Place, documents []string, shift time.Duration) {
 	t.Helper()
 	records := collection(t, place)
 	for _, text := range documents {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func TestReleaseHasNoEffectForRecordsThatItDoesNotWrite(t *testing.T) {
@@ -15,7 +15,7 @@ func TestReleaseHasNoEffectForRecordsThatItDoesNotWrite(t *testing.T) {
 	release := baseline("bab3d10")
 	scenarios := []string{"fallback", "saved values", "moved key"}
 
-	stores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		place := newPlace(t, store)
 		first := call[map[string]report](t, checkout, "first", place, scenarios...)
@@ -40,7 +40,7 @@ func TestReleaseFinishesThePayoutsAndFallbacksOfTheCheckout(t *testing.T) {
 	release := baseline("5e5d2ed")
 	scenarios := []string{"marked failure", "payout after reserve", "payout after commit of reserve", "payout after commit of book"}
 
-	stores.Each(t, stores.Databases, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		place := newPlace(t, store)
 		call[map[string]report](t, checkout, "first", place, scenarios...)
@@ -61,7 +61,7 @@ func TestInheritedAndFormerKeysRunOnceBesideTheRelease(t *testing.T) {
 	release := baseline("5e5d2ed")
 	scenarios := []string{"distinct scopes", "repeated scope", "equal scopes", "joined tenant"}
 
-	stores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		place, effects := newPlace(t, store), map[string]int{}
 		old := startLoad(t, release, place, effects, scenarios...)

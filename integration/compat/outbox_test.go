@@ -5,14 +5,14 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func TestReleaseRunsCallsWithAStoredErrorAndLeavesKeptDeadLetters(t *testing.T) {
 	t.Parallel()
 	release := baselines[slices.IndexFunc(baselines, func(v *version) bool { return v.commit == "5e5d2ed" })]
 
-	stores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, release.stores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		place := newPlace(t, store)
 		for _, step := range []struct {

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // redisContent is the part of a fixture for Redis. The keys have no prefix.
@@ -23,7 +23,7 @@ type redisContent struct {
 // timeOffsets says where the times are in a value, by format.
 var timeOffsets = map[int][]int{1: {52, 60}, 2: {51, 59}}
 
-func dumpRedis(t *testing.T, place stores.Place) redisContent {
+func dumpRedis(t *testing.T, place allstores.Place) redisContent {
 	t.Helper()
 	redis := dial(t, place).Redis
 	c := redisContent{Values: map[string]string{}, Hashes: map[string]map[string]string{}, SortedSets: map[string]map[string]int64{}}
@@ -55,7 +55,7 @@ func dumpRedis(t *testing.T, place stores.Place) redisContent {
 	return c
 }
 
-func (c redisContent) restoreRedis(t *testing.T, place stores.Place, format int, shift int64) {
+func (c redisContent) restoreRedis(t *testing.T, place allstores.Place, format int, shift int64) {
 	t.Helper()
 	redis := dial(t, place).Redis
 	write := func(key string, command rueidis.Completed) {

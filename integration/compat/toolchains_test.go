@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // toolchains are the versions of Go on either side of the change that made json.RawMessage an alias. The go command downloads
@@ -38,7 +38,7 @@ job: {"id":"ch_1"}
 		for _, readWith := range toolchains {
 			t.Run(fmt.Sprintf("from %s to %s", writtenWith, readWith), func(t *testing.T) {
 				t.Parallel()
-				place := stores.NewPlace(t, testenv.Postgres)
+				place := allstores.NewPlace(t, testenv.Postgres)
 				run(t, ".", writers[writtenWith], "write", place.DSN, place.Table)
 				if got := run(t, ".", readers[readWith], "read", place.DSN, place.Table); got != strings.Repeat(want, 2) {
 					t.Errorf("got\n%s\nwant this for each of the two codecs:\n%s", got, want)

@@ -33,8 +33,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestMain(m *testing.M) {
@@ -188,7 +188,7 @@ func checkFailedCommit(t *testing.T, fault string, op *idem.Operation, fn func(c
 
 func TestFailedSQLCommitIsNotTakenForADecline(t *testing.T) {
 	t.Parallel()
-	store, db := stores.SQL(t, testenv.Postgres)
+	store, db := allstores.SQL(t, testenv.Postgres)
 	table := testenv.UniqueName()
 	_, err := db.Exec(fmt.Sprintf(`
 		CREATE TABLE %[1]s (fault text, n int UNIQUE DEFERRABLE INITIALLY DEFERRED);

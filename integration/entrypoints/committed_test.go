@@ -10,7 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // A commitEnding is a way in which a handler commits its enlisted transaction and leaves no result.
@@ -118,7 +118,7 @@ func TestEverySenderKeepsItsKeyAndStopsAfterACommitWithoutAResult(t *testing.T) 
 				if got, want := []receipt{first, second}, transport.want.deliveries(ending); !slices.Equal(got, want) {
 					t.Errorf("got the deliveries %v, want %v", got, want)
 				}
-				testenv.Must(t, stores.WantRows(book.store.DB(), "orders", 1))
+				testenv.Must(t, allstores.WantRows(book.store.DB(), "orders", 1))
 			})
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -134,7 +135,7 @@ func (c cell) play(t *testing.T) (seen observation) {
 	t.Helper()
 	var store driver.Driver = stores.Memory(t)
 	if c.mode.guarantee == idem.ExactlyOnce {
-		store = stores.Open(t, testenv.SQLite)
+		store = allstores.Open(t, testenv.SQLite)
 	}
 	newOperation := stores.Operation
 	if c.ending.lenient {

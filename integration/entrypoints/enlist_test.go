@@ -20,6 +20,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemfiber2"
 	"github.com/idem-go/idem/transports/idemfiber3"
@@ -54,7 +55,7 @@ type orderBook struct{ store *idemsql.Store }
 
 func newOrderBook(tb testing.TB) orderBook {
 	tb.Helper()
-	store, db := stores.SQL(tb, testenv.SQLite)
+	store, db := allstores.SQL(tb, testenv.SQLite)
 	db.MustExec("CREATE TABLE orders (id integer)")
 	return orderBook{store.(*idemsql.Store)}
 }
@@ -97,9 +98,9 @@ func TestEnlistedTransactionCommitsOnceWithItsJobBehindEveryDoor(t *testing.T) {
 			})
 			oneOrder := idemtest.WithCheck(func(end idemtest.End) error {
 				if end.Succeeded {
-					return stores.WantRows(book.store.DB(), "orders", 1)
+					return allstores.WantRows(book.store.DB(), "orders", 1)
 				}
-				return stores.WantRows(book.store.DB(), "orders", 0, 1)
+				return allstores.WantRows(book.store.DB(), "orders", 0, 1)
 			})
 
 			idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {

@@ -12,7 +12,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // program is the work of a handler, in a faulty and a right form.
@@ -64,7 +64,7 @@ var errDeclined = idem.Permanent(errors.New("the payment has failed"))
 
 var onSQLite = idemtest.WithStore(func(tb testing.TB) driver.Driver {
 	tb.Helper()
-	return stores.Open(tb, testenv.SQLite)
+	return allstores.Open(tb, testenv.SQLite)
 })
 
 var programs = map[string]program{

@@ -18,7 +18,7 @@ import (
 	"github.com/idem-go/idem/idemconfig"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func configuration(url string) idemconfig.Config {
@@ -61,7 +61,7 @@ func payThreeTimes(t *testing.T, url, effects string) {
 func TestConfiguredStoreCommitsTheEffectWithItsRecord(t *testing.T) {
 	t.Parallel()
 
-	stores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 
 		url := testenv.Backend(t, name)

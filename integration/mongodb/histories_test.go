@@ -8,13 +8,13 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func TestHistoriesKeepTheRulesOfDrivers(t *testing.T) {
 	t.Parallel()
 
-	stores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 
 		url := testenv.Backend(t, name)

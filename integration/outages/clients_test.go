@@ -27,7 +27,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	fixtures "github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/stores"
 	_ "github.com/idem-go/idem/stores/mysql"
 	_ "github.com/idem-go/idem/stores/postgres"
@@ -236,7 +236,7 @@ func openRueidis(t *testing.T, p *program) {
 	testenv.Must(t, err)
 	t.Cleanup(c.Close)
 
-	prefix := fixtures.NewPlace(t, testenv.Redis).Table + ":"
+	prefix := allstores.NewPlace(t, testenv.Redis).Table + ":"
 	p.store, err = idemredis.New(c, idemredis.WithPrefix(prefix))
 	testenv.Must(t, err)
 	p.plain = func(ctx context.Context, key string) error {
@@ -255,7 +255,7 @@ func openGoRedis(t *testing.T, p *program) {
 	c := redis.NewClient(o)
 	t.Cleanup(func() { _ = c.Close() })
 
-	prefix := fixtures.NewPlace(t, testenv.Redis).Table + ":"
+	prefix := allstores.NewPlace(t, testenv.Redis).Table + ":"
 	p.store, err = idemgoredis.New(c, idemredis.WithPrefix(prefix))
 	testenv.Must(t, err)
 	p.plain = func(ctx context.Context, key string) error { return c.Set(ctx, prefix+key, "ordered", patience).Err() }

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -59,7 +60,7 @@ func charge(ctx context.Context, do task, d driver.Driver) error {
 
 func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where allstores.Place, d driver.Driver) {
 		t.Helper()
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -96,7 +97,7 @@ func TestKilledPaymentIsReconciledAndChargedOnce(t *testing.T) {
 
 func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where allstores.Place, d driver.Driver) {
 		t.Helper()
 		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.diesAt(t, "charged")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 type declinedError struct {
@@ -82,7 +82,7 @@ func replay(ctx context.Context, do task, d driver.Driver) error {
 
 func TestAnotherProcessReplaysTheNamedErrors(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where stores.Place, _ driver.Driver) {
+	everyStore(t, func(t *testing.T, where allstores.Place, _ driver.Driver) {
 		t.Helper()
 		do := task{Name: "fail", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.run(t)

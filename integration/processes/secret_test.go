@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -39,7 +40,7 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 
 // dump returns everything that the store keeps, as seen by somebody who can read its
 // disk.
-func dump(t *testing.T, p stores.Place) string {
+func dump(t *testing.T, p allstores.Place) string {
 	t.Helper()
 	if p.Driver == mongoDriver {
 		return dumpMongo(t, p)
@@ -91,7 +92,7 @@ func dump(t *testing.T, p stores.Place) string {
 	return all.String()
 }
 
-func dumpMongo(t *testing.T, p stores.Place) string {
+func dumpMongo(t *testing.T, p allstores.Place) string {
 	t.Helper()
 	cursor, err := mongotest.Connect(t, p.DSN).Collection(p.Table).Find(t.Context(), bson.M{})
 	testenv.Must(t, err)
@@ -105,7 +106,7 @@ func dumpMongo(t *testing.T, p stores.Place) string {
 
 func TestDumpOfAnEncryptedStoreHidesTheSecret(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where allstores.Place, d driver.Driver) {
 		t.Helper()
 		op := encrypted(t, d, 1)
 		value := func(ctx context.Context) (string, error) {

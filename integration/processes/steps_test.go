@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func trips(d driver.Driver) (*idem.Operation, error) {
@@ -44,7 +44,7 @@ func steps(ctx context.Context, do task, d driver.Driver) error {
 
 func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 	t.Parallel()
-	everyStore(t, func(t *testing.T, where stores.Place, d driver.Driver) {
+	everyStore(t, func(t *testing.T, where allstores.Place, d driver.Driver) {
 		t.Helper()
 		op, err := trips(d)
 		testenv.Must(t, err)

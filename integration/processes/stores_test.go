@@ -18,8 +18,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"
-	"github.com/idem-go/idem/internal/testenv/stores"
 	urls "github.com/idem-go/idem/stores"
 )
 
@@ -29,11 +29,11 @@ const childProcess testenv.Child[task] = "IDEM_TEST_TASK"
 
 // task is what a child process does.
 type task struct {
-	Name   string       `json:"name"`
-	Where  stores.Place `json:"where"`
-	Key    string       `json:"key"`
-	Ledger string       `json:"ledger"` // a file with a line for each effect
-	KillAt killPoint    `json:"killAt"` // if it is set, the leases of the child expire at once
+	Name   string          `json:"name"`
+	Where  allstores.Place `json:"where"`
+	Key    string          `json:"key"`
+	Ledger string          `json:"ledger"` // a file with a line for each effect
+	KillAt killPoint       `json:"killAt"` // if it is set, the leases of the child expire at once
 }
 
 // tasks maps task names to their functions.
@@ -63,7 +63,7 @@ func child(do task) error {
 // mongoDriver marks a place on MongoDB, which package stores cannot open.
 const mongoDriver = "mongodb"
 
-func connect(ctx context.Context, where stores.Place) (driver.Driver, func(), error) {
+func connect(ctx context.Context, where allstores.Place) (driver.Driver, func(), error) {
 	if where.Driver == mongoDriver {
 		opened, err := urls.Open(ctx, where.DSN+"#"+where.Table, urls.Options{Existing: true})
 		return opened.Driver, func() { _ = opened.Close() }, err
@@ -125,18 +125,18 @@ func (do task) command(t *testing.T) *exec.Cmd {
 }
 
 // everyStore runs a test on a store of each kind.
-func everyStore(t *testing.T, test func(t *testing.T, where stores.Place, d driver.Driver)) {
+func everyStore(t *testing.T, test func(t *testing.T, where allstores.Place, d driver.Driver)) {
 	t.Helper()
-	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Durable, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		where := stores.NewPlace(t, name)
+		where := allstores.NewPlace(t, name)
 		test(t, where, where.Open(t, idemsql.WithSweep(0)).Driver)
 	})
-	stores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, mongotest.Servers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		url := testenv.Backend(t, name)
 		db := mongotest.Connect(t, url)
-		where := stores.Place{Driver: mongoDriver, DSN: url, Table: mongotest.Name(t, db)}
+		where := allstores.Place{Driver: mongoDriver, DSN: url, Table: mongotest.Name(t, db)}
 		test(t, where, mongotest.Store(t, db, where.Table))
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -29,7 +30,7 @@ const (
 
 func TestPayoutPrograms(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, append([]testenv.Name{kvInMemory, testenv.Mongo}, stores.Usual...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{kvInMemory, testenv.Mongo}, allstores.Usual...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
@@ -83,7 +84,7 @@ func newBank(t *testing.T, name testenv.Name, seed uint64, size int) *bank {
 	} else {
 		jumpKeys = newJumpingStore(t, name)
 	}
-	if slices.Contains(stores.Databases, name) {
+	if slices.Contains(allstores.Databases, name) {
 		b.jump = func(d time.Duration) (keys, ledger driver.Driver) {
 			keys = jumpKeys(d)
 			return keys, keys

@@ -20,6 +20,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -45,7 +46,7 @@ func newJumpingStore(t *testing.T, name testenv.Name) jumpFunc {
 		return newJumpingMongo(t, name)
 	}
 
-	place := stores.NewPlace(t, name)
+	place := allstores.NewPlace(t, name)
 	opened := place.Open(t)
 	var seconds int64
 	closePool := func() {}

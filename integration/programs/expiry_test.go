@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -32,12 +33,12 @@ func (s *stepKeys) Claim(ctx context.Context, p driver.ClaimParams) (driver.Clai
 // move.
 func TestStepOfStepOnExpiresWhenItHasEnded(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, append([]testenv.Name{"bbolt", testenv.Mongo}, stores.Databases...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{"bbolt", testenv.Mongo}, allstores.Databases...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		jump := newJumpingStore(t, name)
 		claimed := &stepKeys{Driver: jump(0)}
 		payouts := stores.Operation(t, "payouts", claimed, idem.AtLeastOnce)
-		ledger := stores.Operation(t, "ledger", stores.Open(t, testenv.SQLite), idem.ExactlyOnce)
+		ledger := stores.Operation(t, "ledger", allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
 		for key, failure := range map[string]error{"booked": nil, "rolled back": errTimeout} {
 			_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
 				return testenv.ErrorOf(idem.StepOn(ctx, ledger, "book", func(context.Context) (int, error) { return 1, failure }))
@@ -63,7 +64,7 @@ func TestStepOfStepOnExpiresWhenItHasEnded(t *testing.T) {
 			}
 		}
 		const records = 4 // two keys and two steps
-		if slices.Contains(stores.Databases, name) && deleted != records {
+		if slices.Contains(allstores.Databases, name) && deleted != records {
 			t.Errorf("the purges have deleted %d records, want %d", deleted, records)
 		}
 	})

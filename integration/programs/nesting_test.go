@@ -18,13 +18,14 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestNestingPrograms(t *testing.T) {
 	t.Parallel()
 	// Leases are in memory, because SQLite allows none inside a transaction.
-	places := []driver.Driver{stores.Memory(t), stores.Open(t, testenv.SQLite), stores.Open(t, testenv.SQLite)}
+	places := []driver.Driver{stores.Memory(t), allstores.Open(t, testenv.SQLite), allstores.Open(t, testenv.SQLite)}
 
 	first := cmp.Or(*seedFlag, 1)
 	for n := range cmp.Or(*countFlag, testenv.Size(150, 5_000)) {

@@ -23,7 +23,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 var (
@@ -239,6 +239,6 @@ func openMemory(t testing.TB) *store {
 
 func openRedis(t testing.TB) *store {
 	t.Helper()
-	d := stores.Open(t, testenv.Redis)
+	d := allstores.Open(t, testenv.Redis)
 	return &store{drivers: [2]driver.Driver{d, d}}
 }

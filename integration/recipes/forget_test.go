@@ -7,13 +7,14 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // See "Locks" in write-exactly-once.md.
 func TestReplayedKeyIsForgottenOnlyIfItsTransactionCommits(t *testing.T) {
 	t.Parallel()
-	store, db := stores.SQL(t, testenv.MySQL)
+	store, db := allstores.SQL(t, testenv.MySQL)
 	orders, ledger := stores.Operation(t, "orders", store, idem.ExactlyOnce), testenv.UniqueName()
 	must(db.Exec("CREATE TABLE " + ledger + " (entry int)"))
 	t.Cleanup(func() { must(db.Exec("DROP TABLE " + ledger)) })
@@ -37,9 +38,9 @@ func TestReplayedKeyIsForgottenOnlyIfItsTransactionCommits(t *testing.T) {
 	order(t.Context())
 	replayAndForget(false)
 	order(t.Context())
-	testenv.Must(t, stores.WantRows(db, ledger, 1))
+	testenv.Must(t, allstores.WantRows(db, ledger, 1))
 	replayAndForget(true)
 	order(t.Context())
 	order(t.Context())
-	testenv.Must(t, stores.WantRows(db, ledger, 2))
+	testenv.Must(t, allstores.WantRows(db, ledger, 2))
 }

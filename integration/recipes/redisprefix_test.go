@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -23,7 +24,7 @@ func TestNewRedisPrefixChargesAgainOnceTheProviderForgetsItsKeys(t *testing.T) {
 	} {
 		t.Run(prefix, func(t *testing.T) {
 			t.Parallel()
-			place := stores.NewPlace(t, testenv.Redis)
+			place := allstores.NewPlace(t, testenv.Redis)
 			client := must(rueidis.NewClient(rueidis.MustParseURL(place.DSN)))
 			t.Cleanup(client.Close)
 			bank := new(provider)

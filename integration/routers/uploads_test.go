@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/rules"
-	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -43,7 +43,7 @@ func TestTemporaryFilesOfAnUploadLastExactlyAsLongAsItsRequest(t *testing.T) {
 		} {
 			t.Run(router+"/"+name, func(t *testing.T) {
 				store := &ledger{conflicts: c.conflicts}
-				store.Driver, store.db = stores.SQL(t, testenv.SQLite)
+				store.Driver, store.db = allstores.SQL(t, testenv.SQLite)
 				uploads, err := idem.New("uploads", store, c.guarantee, idem.WithLogger(new(testenv.Log).Logger()))
 				testenv.Must(t, err)
 				protect, err := idemhttp.New(uploads, idemhttp.WithOptionalKey(), idemhttp.WithPrincipal(func(r *http.Request) (string, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemgrpc"
@@ -88,7 +89,7 @@ func TestOrdinaryHandlerBehavesAsWithoutIdem(t *testing.T) {
 				without := p.observe(t, nil, h.serve, "")
 				for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 					for _, key := range []string{"", "k"} {
-						store := &conflictingStore{Driver: stores.Open(t, testenv.SQLite), conflicts: h.conflicts}
+						store := &conflictingStore{Driver: allstores.Open(t, testenv.SQLite), conflicts: h.conflicts}
 						with := p.observe(t, operation(t, store, g), h.serve, key)
 						if isException := h.differs != nil && h.differs(p, g, key != ""); (with != without) != isException {
 							t.Errorf("%v with the key %q: got %s, and without idem %s; does the exception %q apply? %v",
@@ -119,7 +120,7 @@ func TestNilResponseIsReplayedWithoutRunningTheHandlerAgain(t *testing.T) {
 // This test needs the race detector to fail.
 func TestRerunDoesNotWriteToARequestThatAnotherGoroutineReads(t *testing.T) {
 	t.Parallel()
-	store := &conflictingStore{Driver: stores.Open(t, testenv.SQLite), conflicts: true}
+	store := &conflictingStore{Driver: allstores.Open(t, testenv.SQLite), conflicts: true}
 	var audits sync.WaitGroup
 	sizes := make(chan int32, 2)
 	nativeGRPC.observe(t, operation(t, store, idem.ExactlyOnce), func(_ context.Context, r *pb.SimpleRequest, _ func(string)) (*pb.SimpleResponse, error) {

@@ -12,14 +12,14 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
 func TestCallWithoutAKeyIsNotToldToRetryAfterALostCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		lossy := faults.Inject(stores.Open(t, testenv.SQLite), func(faults.Call) faults.CallFault { return faults.CallFault{After: true} })
+		lossy := faults.Inject(allstores.Open(t, testenv.SQLite), func(faults.Call) faults.CallFault { return faults.CallFault{After: true} })
 		protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{unary: operation(t, lossy, idem.ExactlyOnce)},
 			idemgrpc.WithOptionalKey(), idemgrpc.WithoutPrincipal(), idemgrpc.WithLogger(quiet))
 		testenv.Must(t, err)

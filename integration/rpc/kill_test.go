@@ -19,7 +19,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -28,10 +28,10 @@ const childProcess testenv.Child[task] = "IDEM_TEST_GRPC_SERVER"
 
 // task describes the server that a child process runs.
 type task struct {
-	Address   string         `json:"address"`
-	Where     stores.Place   `json:"where"`
-	Guarantee idem.Guarantee `json:"guarantee"`
-	Dies      bool           `json:"dies"` // the server kills itself after the effect of its first call
+	Address   string          `json:"address"`
+	Where     allstores.Place `json:"where"`
+	Guarantee idem.Guarantee  `json:"guarantee"`
+	Dies      bool            `json:"dies"` // the server kills itself after the effect of its first call
 }
 
 func (do task) serve() error {
@@ -97,7 +97,7 @@ func TestCallSurvivesTheDeathOfItsServer(t *testing.T) {
 		} {
 			t.Run(fmt.Sprintf("%s/%v", name, g), func(t *testing.T) {
 				t.Parallel()
-				do := task{Where: stores.NewPlace(t, name), Guarantee: g, Dies: true, Address: testenv.Address(t)}
+				do := task{Where: allstores.NewPlace(t, name), Guarantee: g, Dies: true, Address: testenv.Address(t)}
 				db := do.Where.Open(t).DB
 				t.Cleanup(func() { db.MustExec("DROP TABLE " + do.Where.Table + "_effects") })
 				db.MustExec("CREATE TABLE " + do.Where.Table + "_effects (id TEXT)")

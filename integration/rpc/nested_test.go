@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -29,11 +30,11 @@ import (
 // unknown.
 func TestRequestWhoseNestedCallIsInProgressCanBeRetried(t *testing.T) {
 	t.Parallel()
-	for _, st := range stores.Usual {
-		for _, g := range stores.Guarantees(st) {
+	for _, st := range allstores.Usual {
+		for _, g := range allstores.Guarantees(st) {
 			t.Run(string(st)+"/"+g.String(), func(t *testing.T) {
 				t.Parallel()
-				store := stores.Open(t, st)
+				store := allstores.Open(t, st)
 				inner := serveTo(t, operation(t, stores.Memory(t), idem.AtLeastOnce), dialOptions())
 				entered, leave := make(chan struct{}), make(chan struct{})
 				inner.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
@@ -25,24 +26,24 @@ import (
 // TestRules checks the rules that idemgrpc and idemconnect share, with each store and guarantee.
 func TestRules(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite, testenv.Postgres, testenv.Redis}, func(t *testing.T, store testenv.Name) {
+	allstores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite, testenv.Postgres, testenv.Redis}, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		protocols := []protocol{nativeGRPC, "connect"}
 		if store == stores.InMemory { // the store makes no difference to the other protocols of Connect
 			protocols = append(protocols, "connect-json", "connect-grpc", "connect-grpcweb")
 		}
-		shared := stores.Open(t, store)
+		shared := allstores.Open(t, store)
 		rules := maps.Clone(answerRules)
 		maps.Copy(rules, keyRules)
 
-		for _, g := range stores.Guarantees(store) {
+		for _, g := range allstores.Guarantees(store) {
 			for _, p := range protocols {
 				for name, rule := range rules {
 					t.Run(fmt.Sprintf("%v/%s/%s", g, p, name), func(t *testing.T) {
 						t.Parallel()
 						d := shared
 						if d.Capabilities().SingleWriter { // a running transaction would block the other rules
-							d = stores.Open(t, store)
+							d = allstores.Open(t, store)
 						}
 						rule(t, d, g, p)
 					})

@@ -14,6 +14,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/production"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -34,7 +35,7 @@ func BenchmarkTracedBatches(b *testing.B) {
 func countRoundTrips(b *testing.B, newPool func(testing.TB, string) *pgxpool.Pool, opts ...idemsql.Option) {
 	b.Helper()
 	const callers, calls = 64, 50
-	place := fixtures.NewPlace(b, testenv.Postgres)
+	place := allstores.NewPlace(b, testenv.Postgres)
 	proxy, err := faults.NewProxy(hostAndPort.FindString(place.DSN))
 	testenv.Must(b, err)
 	b.Cleanup(func() { _ = proxy.Close() })

@@ -14,6 +14,7 @@ import (
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -44,7 +45,7 @@ func (g *gauge) TraceRelease(*pgxpool.Pool, pgxpool.TraceReleaseData) { g.held.A
 // tracedOrders returns an ExactlyOnce operation on a pool with the tracer.
 func tracedOrders(t *testing.T, tracer pgx.QueryTracer) (*idem.Operation, *pgxpool.Pool) {
 	t.Helper()
-	place := fixtures.NewPlace(t, testenv.Postgres)
+	place := allstores.NewPlace(t, testenv.Postgres)
 	config, err := pgxpool.ParseConfig(place.DSN)
 	testenv.Must(t, err)
 	config.ConnConfig.Tracer = tracer

@@ -20,6 +20,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/stacks/ent"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -46,7 +47,7 @@ func checkEnlisting(t *testing.T, store *idemsql.Store, table string, transact e
 		if !errors.Is(err, c.want) {
 			t.Fatalf("got %v, want %v", err, c.want)
 		}
-		testenv.Must(t, stores.WantRows(store.DB(), table, c.rows))
+		testenv.Must(t, allstores.WantRows(store.DB(), table, c.rows))
 	}
 
 	emails, sent := stores.Operation(t, "emails", store, idem.AtLeastOnce), 0
@@ -66,10 +67,10 @@ func checkEnlisting(t *testing.T, store *idemsql.Store, table string, transact e
 
 func TestGORMEnlistsItsTransaction(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{testenv.Postgres, testenv.MySQL}, func(t *testing.T, server testenv.Name) {
+	allstores.Each(t, []testenv.Name{testenv.Postgres, testenv.MySQL}, func(t *testing.T, server testenv.Name) {
 		t.Helper()
 		for _, prepare := range []bool{false, true} {
-			opened, pool := stores.SQL(t, server)
+			opened, pool := allstores.SQL(t, server)
 			store, table := opened.(*idemsql.Store), testenv.UniqueName()
 			pool.MustExec("CREATE TABLE " + table + " (text text)")
 			t.Cleanup(func() { pool.MustExec("DROP TABLE " + table) })

@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func TestEnlistAfterGORMsBeginFailedReturnsATransientError(t *testing.T) {
@@ -18,7 +18,7 @@ func TestEnlistAfterGORMsBeginFailedReturnsATransientError(t *testing.T) {
 	for name, config := range map[string]*gorm.Config{"default": {}, "PrepareStmt": {PrepareStmt: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			opened, pool := stores.SQL(t, testenv.Postgres)
+			opened, pool := allstores.SQL(t, testenv.Postgres)
 			store := opened.(*idemsql.Store)
 			db, err := gorm.Open(postgres.New(postgres.Config{Conn: pool.DB}), config)
 			testenv.Must(t, err)

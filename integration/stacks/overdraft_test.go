@@ -22,6 +22,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -123,7 +124,7 @@ type gormService struct {
 
 func newGORMService(t *testing.T, server testenv.Name) *gormService {
 	t.Helper()
-	store, pool := stores.SQL(t, server)
+	store, pool := allstores.SQL(t, server)
 	pool.SetMaxIdleConns(withdrawalsPerAccount)
 	dialector := mysql.New(mysql.Config{Conn: pool.DB})
 	if server == testenv.Postgres {
@@ -184,7 +185,7 @@ func (s *gormService) serve(w withdrawal, handle work) error {
 
 func TestGORMOverdrawsNoAccount(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{testenv.MySQL, testenv.MariaDB, testenv.Postgres}, func(t *testing.T, server testenv.Name) {
+	allstores.Each(t, []testenv.Name{testenv.MySQL, testenv.MariaDB, testenv.Postgres}, func(t *testing.T, server testenv.Name) {
 		t.Helper()
 		for name, withdraw := range map[string]func(*gormService, withdrawal) error{
 			"without idem":                     (*gormService).withoutIdem,
@@ -220,7 +221,7 @@ type withdrawFunc = func(context.Context, withdrawal) error
 
 func TestBunOverdrawsNoAccount(t *testing.T) {
 	t.Parallel()
-	store, pool := stores.SQL(t, testenv.Postgres)
+	store, pool := allstores.SQL(t, testenv.Postgres)
 	pool.SetMaxIdleConns(withdrawalsPerAccount)
 	db := bun.NewDB(pool.DB, pgdialect.New())
 	transact := func(ctx context.Context, fn work) error {

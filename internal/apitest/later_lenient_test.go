@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -32,7 +33,7 @@ func TestDeadLetterKeepsItsInputUnderNewOperationOnlyWithTheOption(t *testing.T)
 	t.Parallel()
 	const input = "the text of the event"
 	for want, opts := range map[bool][]idem.OperationOption{false: nil, true: {idem.WithDeadLetterInput()}} {
-		place := stores.NewPlace(t, testenv.SQLite)
+		place := allstores.NewPlace(t, testenv.SQLite)
 		events := stores.LenientOperation(t, "events", place.Open(t).Driver, idem.AtLeastOnce, opts...)
 		publish, err := idem.Later(events, "publish", idem.KeyOf(func(string) string { return "k" }), func(context.Context, string) error {
 			return idem.Permanent(errors.New("the topic doesn't exist"))

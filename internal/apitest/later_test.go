@@ -16,6 +16,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -73,9 +74,9 @@ func (o *outbox) resumeOnce(t *testing.T) {
 
 func TestLaterRunsOnlyWhatWasCommitted(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		store := stores.Open(t, name)
+		store := allstores.Open(t, name)
 		o, orders := newOutbox(t, store), operationOn(t, store, idem.ExactlyOnce)
 		book := func(ctx context.Context, key string, then func(context.Context) error) error {
 			return idem.Do(ctx, key, func(ctx context.Context) error { return errors.Join(o.publish(ctx, key), then(ctx)) }, idem.On(orders))
@@ -99,9 +100,9 @@ func TestLaterRunsOnlyWhatWasCommitted(t *testing.T) {
 
 func TestLaterSendsNothingAfterASavepointThatItCannotSee(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		store := stores.Open(t, name)
+		store := allstores.Open(t, name)
 		o, orders := newOutbox(t, store), operationOn(t, store, idem.ExactlyOnce)
 		testenv.Must(t, idem.Do(t.Context(), "first", func(ctx context.Context) error {
 			tx, _ := idemsql.Tx(ctx)
@@ -120,9 +121,9 @@ func TestLaterSendsNothingAfterASavepointThatItCannotSee(t *testing.T) {
 
 func TestResumeStartsACallOfTheProgramsOwnTransaction(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		store, db := stores.SQL(t, name)
+		store, db := allstores.SQL(t, name)
 		o := newOutbox(t, store)
 		for _, event := range []string{"committed", "rolled back"} {
 			tx := db.MustBegin()
@@ -141,9 +142,9 @@ func TestResumeStartsACallOfTheProgramsOwnTransaction(t *testing.T) {
 
 func TestLaterWorksWithoutATransaction(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, stores.Open(t, name))
+		o := newOutbox(t, allstores.Open(t, name))
 		o.failWith(spy.ErrCut)
 		testenv.Must(t, o.publish(t.Context(), "event"))
 		o.want(t)
@@ -160,9 +161,9 @@ func TestLaterWorksWithoutATransaction(t *testing.T) {
 
 func TestLaterRefusesTheTransactionOfAnotherStore(t *testing.T) {
 	t.Parallel()
-	orders := operationOn(t, stores.Open(t, testenv.SQLite), idem.ExactlyOnce)
+	orders := operationOn(t, allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
 	for _, other := range []testenv.Name{stores.InMemory, testenv.SQLite} {
-		o := newOutbox(t, stores.Open(t, other))
+		o := newOutbox(t, allstores.Open(t, other))
 		wantError(t, idem.Do(t.Context(), "k", func(ctx context.Context) error { return o.publish(ctx, "event") }, idem.On(orders)), idem.ErrConfig)
 		o.resumeOnce(t)
 		o.want(t)

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -87,7 +88,7 @@ func TestWarningsThatACorrectProgramCanCauseAreOnlyLogged(t *testing.T) {
 		"a nested call on another pool": {
 			backend: testenv.SQLite,
 			run: func(ctx context.Context, r *warningRecorder, store *idemsql.Store) {
-				other, _ := stores.SQL(r.t, testenv.SQLite)
+				other, _ := allstores.SQL(r.t, testenv.SQLite)
 				ledger := r.operation(other.(*idemsql.Store), idem.ExactlyOnce)
 				_ = idem.Do(ctx, "order-7", func(ctx context.Context) error {
 					return errors.Join(writeInTransaction(ctx), idem.Do(ctx, "debit-7", writeInTransaction, idem.On(ledger)))
@@ -126,7 +127,7 @@ func TestWarningsThatACorrectProgramCanCauseAreOnlyLogged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := &warningRecorder{t: t}
-			store, _ := stores.SQL(t, c.backend)
+			store, _ := allstores.SQL(t, c.backend)
 			c.run(t.Context(), r, store.(*idemsql.Store))
 			if got := r.warnings(); !slices.Equal(got, c.wantWarnings) || !slices.Equal(r.notices, c.wantNotices) {
 				t.Errorf("got the warnings %q and the notices %v, want %q and %v", got, r.notices, c.wantWarnings, c.wantNotices)

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 type meteredStore struct{ driver.Driver }
@@ -22,7 +22,7 @@ func (s unwrappableStore) Unwrap() driver.Driver { return s.Driver }
 
 func TestWrapperThatHidesItsStoreIsToldToAddUnwrap(t *testing.T) {
 	t.Parallel()
-	store := stores.Open(t, testenv.SQLite)
+	store := allstores.Open(t, testenv.SQLite)
 	var log testenv.Log
 	useOptionalInterfaces := func(wrapper driver.Driver) []error {
 		op := operationOn(t, wrapper, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
@@ -45,7 +45,7 @@ func TestWrapperThatHidesItsStoreIsToldToAddUnwrap(t *testing.T) {
 func TestUnusedTransactionIsReportedOnceForEachOfAHundredFunctions(t *testing.T) {
 	t.Parallel()
 	var log testenv.Log
-	op := operationOn(t, stores.Open(t, testenv.SQLite), idem.ExactlyOnce, idem.WithLogger(log.Logger()))
+	op := operationOn(t, allstores.Open(t, testenv.SQLite), idem.ExactlyOnce, idem.WithLogger(log.Logger()))
 	for tenant := range 105 {
 		pay, err := idem.Wrap(op, fmt.Sprint("pay-", tenant), idem.KeyOf(strings.Clone), func(context.Context, string) (bool, error) { return true, nil })
 		testenv.Must(t, err)
@@ -60,7 +60,7 @@ func TestUnusedTransactionIsReportedOnceForEachOfAHundredFunctions(t *testing.T)
 func TestCommitWithoutAResultCannotBeCorrectedToNotRun(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	store := stores.Open(t, testenv.SQLite).(*idemsql.Store)
+	store := allstores.Open(t, testenv.SQLite).(*idemsql.Store)
 	op := operationOn(t, store, idem.AtLeastOnce, idem.WithOwnTransaction())
 	pay := func() error { return idem.Do(ctx, "order-7", commitAndFail(store), idem.On(op)) }
 	_ = pay()

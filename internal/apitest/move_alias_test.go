@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -71,7 +72,7 @@ func TestAliasMovesToAnotherStoreWhileTwoVersionsRun(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log testenv.Log
-			before, during, after := versionsOfAMove(t, stores.Open(t, move.from), stores.Open(t, move.to), &log)
+			before, during, after := versionsOfAMove(t, allstores.Open(t, move.from), allstores.Open(t, move.to), &log)
 
 			checkVersionsShareRequests(t, "before, then during", before, during)
 			checkVersionsShareRequests(t, "during, then before", during, before)

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -64,7 +64,7 @@ func TestNewIsNewOperationWithStrict(t *testing.T) {
 	underEachGuarantee(t, func(t *testing.T, _ driver.Driver, g idem.Guarantee) {
 		t.Helper()
 		history := func(first, second constructor) []string {
-			store := stores.Open(t, testenv.SQLite)
+			store := allstores.Open(t, testenv.SQLite)
 			return slices.Concat(answersOf(t, first, store, g), answersOf(t, second, store, g), recordsOfCalls(t, store))
 		}
 		want := history(newWithStrict, newWithStrict)

@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func failWith(err error) func(context.Context) error {
@@ -175,9 +175,9 @@ func failInDoubt(t *testing.T, op *idem.Operation) (pay func(context.Context, ca
 
 func TestCallWhoseCallerGotAFailureIsListedAndNotResumed(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		store := stores.Open(t, name)
+		store := allstores.Open(t, name)
 		op := lenientOperationOn(t, store, idem.AtLeastOnce)
 		if _, err := failInDoubt(t, op); !errors.Is(err, errDeclined) {
 			t.Fatalf("got %v, want the failure of the function", err)

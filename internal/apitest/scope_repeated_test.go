@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -85,10 +86,10 @@ func TestCallersWithRepeatedIDsGetTheirOwnAnswers(t *testing.T) {
 
 func TestCallersWithRepeatedIDsAreKeptApartOnEveryStore(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		for _, g := range stores.Guarantees(name) {
-			wantOwnOrders(t, operationOn(t, stores.Open(t, name), g, idem.WithLocalCache(100)), 1, "x", "xx", "xxx")
+		for _, g := range allstores.Guarantees(name) {
+			wantOwnOrders(t, operationOn(t, allstores.Open(t, name), g, idem.WithLocalCache(100)), 1, "x", "xx", "xxx")
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -251,9 +252,9 @@ func TestStepThatAnEarlierReleaseMayHaveBegunIsRefusedOnlyWhenItIsOld(t *testing
 
 func TestStepInATransactionBooksOnceForEachRequest(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		place := stores.NewPlace(t, name)
+		place := allstores.NewPlace(t, name)
 		store := place.Open(t)
 		second, err := idemsql.New(t.Context(), store.DB, idemsql.WithTable(place.Table))
 		testenv.Must(t, err)
@@ -280,13 +281,13 @@ func TestStepInATransactionBooksOnceForEachRequest(t *testing.T) {
 
 func TestStepInATransactionOfAnotherStoreSurvivesItsRollback(t *testing.T) {
 	t.Parallel()
-	l, orders := newBookkeeper(t), operationOn(t, stores.Open(t, testenv.SQLite), idem.ExactlyOnce)
+	l, orders := newBookkeeper(t), operationOn(t, allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
 	l.want(t, twice(t, orders, func(ctx context.Context, _ bool) error { return l.book(ctx) }), nil, 1)
 }
 
 func TestStepInATransactionOfTheProgramSurvivesTheRollbackOfItsRun(t *testing.T) {
 	t.Parallel()
-	store, db := stores.SQL(t, testenv.Postgres)
+	store, db := allstores.SQL(t, testenv.Postgres)
 	orders, bookings, runs := operationOn(t, store, idem.ExactlyOnce), stores.Operation(t, "bookings", store, idem.ExactlyOnce), 0
 	testenv.Must(t, twice(t, orders, func(ctx context.Context, _ bool) error {
 		tx := db.MustBeginTx(ctx, nil)
@@ -321,7 +322,7 @@ func TestBookingWithoutProtectionIsReported(t *testing.T) {
 // The first run is rolled back after its provider has got the keys.
 func TestKeysThatStepOnPassesOnAreTheSameInEachRunOfATransaction(t *testing.T) {
 	t.Parallel()
-	store, elsewhere := stores.Open(t, testenv.SQLite), newBookkeeper(t)
+	store, elsewhere := allstores.Open(t, testenv.SQLite), newBookkeeper(t)
 	orders, ledger := stores.Operation(t, "orders", store, idem.ExactlyOnce), stores.Operation(t, "ledger", store, idem.ExactlyOnce)
 	passOn := func(ctx context.Context, keys ...string) []string {
 		run, _ := idem.FromContext(ctx)

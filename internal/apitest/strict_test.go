@@ -18,6 +18,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -52,7 +53,7 @@ func underEachGuarantee(t *testing.T, test func(t *testing.T, store driver.Drive
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
-			test(t, stores.Open(t, testenv.SQLite), g)
+			test(t, allstores.Open(t, testenv.SQLite), g)
 		})
 	}
 }
@@ -109,7 +110,7 @@ func TestStrictRefusesAResultWithARenamedField(t *testing.T) {
 func TestStrictKeepsTheInputOfADeadLetter(t *testing.T) {
 	t.Parallel()
 	for _, strict := range []bool{false, true} {
-		place := stores.NewPlace(t, testenv.SQLite)
+		place := allstores.NewPlace(t, testenv.SQLite)
 		var opts []idem.OperationOption
 		if strict {
 			opts = append(opts, idem.Strict())
@@ -214,7 +215,7 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 
 func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
 	t.Parallel()
-	store := stores.Open(t, testenv.SQLite)
+	store := allstores.Open(t, testenv.SQLite)
 	payments, _ := strictOperation(t, "payments", store, idem.ExactlyOnce)
 	var published atomic.Int64
 	pay := func(opts ...idem.WrapOption) (hazards int64, _ error) {
@@ -450,7 +451,7 @@ func TestStrictAllowsARandomKeyOnlyAfterTheCommit(t *testing.T) {
 
 func TestViolatedDeferredConstraintIsNoFailureOfTheStore(t *testing.T) {
 	t.Parallel()
-	store, db := stores.SQL(t, testenv.Postgres)
+	store, db := allstores.SQL(t, testenv.Postgres)
 	seats := testenv.UniqueName()
 	db.MustExec("CREATE TABLE " + seats + " (id integer UNIQUE DEFERRABLE INITIALLY DEFERRED)")
 	defer db.MustExec("DROP TABLE " + seats)

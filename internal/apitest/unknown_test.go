@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -74,9 +75,9 @@ func wantResolved(t *testing.T, u idem.UnknownOutcome, o idem.Outcome, want bool
 
 func TestUnknownListsAndSettlesEveryKindOfKey(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		settleEveryKindOfKey(t, operationOn(t, stores.Open(t, name), idem.AtMostOnce))
+		settleEveryKindOfKey(t, operationOn(t, allstores.Open(t, name), idem.AtMostOnce))
 	})
 }
 
@@ -156,9 +157,9 @@ func claimAndCrash(t *testing.T, op *idem.Operation, key string) driver.ClaimPar
 
 func TestCrashedCallIsSettledByExactlyOneOperator(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Durable, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		op := operationOn(t, stores.Open(t, name), idem.AtMostOnce)
+		op := operationOn(t, allstores.Open(t, name), idem.AtMostOnce)
 		claimAndCrash(t, op, "k")
 		u := onlyUnknown(t, op)
 		if u.Fence == 0 || u.ClaimedAt.IsZero() || !u.EndedAt.After(u.ClaimedAt) || u.LifeLeft != idem.RetainForever {
@@ -187,9 +188,9 @@ func TestCrashedCallIsSettledByExactlyOneOperator(t *testing.T) {
 
 func TestRunThatEndsAfterItWasListedIsNotSettled(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Durable, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Durable, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		op := operationOn(t, stores.Open(t, name), idem.AtMostOnce)
+		op := operationOn(t, allstores.Open(t, name), idem.AtMostOnce)
 		claim := claimAndCrash(t, op, "k")
 		u := onlyUnknown(t, op)
 
@@ -331,9 +332,9 @@ func TestUnknownReadsAllPagesOrFails(t *testing.T) {
 
 func TestUnknownNeverSilentlyMissesTheRecordOfALongOperationName(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite}, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite}, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		store := stores.Open(t, name)
+		store := allstores.Open(t, name)
 		for _, length := range []int{180, 183, 184, 186, 187, 250, 300} {
 			op := stores.Operation(t, idem.Alias(strconv.Itoa(length)+strings.Repeat("n", length-3)), store, idem.AtMostOnce)
 			_, _ = timeOutWithStepKey(t.Context(), op, "k", strings.Repeat("s", 100))

@@ -10,13 +10,14 @@ import (
 	"github.com/idem-go/idem/console"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/lostresponse"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func paymentsWithOwnTransaction(t *testing.T) (*idem.Operation, *idemsql.Store) {
 	t.Helper()
-	store, _ := stores.SQL(t, testenv.SQLite)
+	store, _ := allstores.SQL(t, testenv.SQLite)
 	return stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithOwnTransaction()), store.(*idemsql.Store)
 }
 

@@ -15,6 +15,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemconfig"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/stores"
 	_ "github.com/idem-go/idem/stores/memory"
@@ -78,7 +79,7 @@ func TestOnlyTheEnvironmentChoosesTheStore(t *testing.T) {
 			if name == testenv.SQLite {
 				address = "sqlite:" + testenv.Backend(t, name)
 			} else if name != fixtures.InMemory {
-				place := fixtures.NewPlace(t, name)
+				place := allstores.NewPlace(t, name)
 				address = place.DSN + "#" + place.Table
 			}
 			t.Setenv("DATABASE_URL", address+"\n")
@@ -107,7 +108,7 @@ func TestOwnTransactionComesFromAFileOrTheEnvironment(t *testing.T) {
 		t.Setenv("IDEM_PAYMENTS_OWN_TRANSACTION", value)
 		return idemconfig.FromEnv("payments")
 	}
-	store, db := fixtures.SQL(t, testenv.SQLite)
+	store, db := allstores.SQL(t, testenv.SQLite)
 	enlist := func(ctx context.Context) error {
 		tx := db.MustBegin()
 		return errors.Join(testenv.ErrorOf(store.(*idemsql.Store).Enlist(ctx, tx)), tx.Commit())

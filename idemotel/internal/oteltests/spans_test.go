@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -44,7 +45,7 @@ func TestReplayIsLinkedToTheRunThatProducedItsOutcome(t *testing.T) {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
 			first, other := newRecorder(t), newRecorder(t) // two processes
-			store := stores.Open(t, testenv.SQLite)
+			store := allstores.Open(t, testenv.SQLite)
 			op := idem.On(first.operation(t, store, g, idem.WithLocalCache(10)))
 			testenv.Must(t, idem.Do(t.Context(), "pay-1", nothing, op))
 			run := first.last(t)

@@ -11,7 +11,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 func TestTransactionalEffectCountsAsAUseOfTheTransaction(t *testing.T) {
@@ -23,7 +23,7 @@ func TestTransactionalEffectCountsAsAUseOfTheTransaction(t *testing.T) {
 	}})
 	onSQLite := idemtest.WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
-		return stores.Open(tb, testenv.SQLite)
+		return allstores.Open(tb, testenv.SQLite)
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
@@ -79,7 +80,7 @@ func (d difference) String() string {
 func (k kit[M, H]) compare(t *testing.T, router string) (found [][]difference) {
 	t.Helper()
 	server := newServer(t)
-	sqlite := stores.Open(t, testenv.SQLite)
+	sqlite := allstores.Open(t, testenv.SQLite)
 	handlers := append(slices.Sorted(maps.Keys(k.handlers)), unrouted)
 
 	for name, middleware := range k.middlewares {

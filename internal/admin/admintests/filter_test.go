@@ -14,6 +14,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -78,9 +79,9 @@ func fillRandomly(t *testing.T, d driver.Driver, operations []string) {
 
 func TestFiltersOfTheDriverChangeNoList(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		d, _ := stores.SQL(t, name)
+		d, _ := allstores.SQL(t, name)
 		operations := []string{"pay", "pays", "events", "2fa"}
 		fillRandomly(t, d, operations)
 		all := admin.New(&smallPages{Store: d.(*idemsql.Store), limit: 1000, unfiltered: true}, ignore)
@@ -106,9 +107,9 @@ func TestFiltersOfTheDriverChangeNoList(t *testing.T) {
 
 func TestFiltersFindRecordsBehindManyOthersWithoutGettingThese(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		d, _ := stores.SQL(t, name)
+		d, _ := allstores.SQL(t, name)
 		events := stores.Operation(t, "events", d, idem.AtLeastOnce)
 		for i := range 100 {
 			run(t, events, strconv.Itoa(i), nil)

@@ -18,6 +18,7 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -117,9 +118,9 @@ func (o *outbox) wantNoLastFailure(id string) {
 
 func TestWaitingCallShowsItsLastErrorItsNextTryAndItsInput(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, stores.Open(t, name))
+		o := newOutbox(t, allstores.Open(t, name))
 		o.call("e", errors.New("the broker is down"))
 		wantCall := func(attempt int, failure string, pause time.Duration) {
 			t.Helper()
@@ -194,9 +195,9 @@ func TestErrorAndInputAreProtectedLikeResults(t *testing.T) {
 
 func TestRetryAllMakesTheWaitingCallsOfOneFunctionDue(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, stores.Open(t, name), idem.WithDeadLetterInput())
+		o := newOutbox(t, allstores.Open(t, name), idem.WithDeadLetterInput())
 		for i := range 10 {
 			o.call(strconv.Itoa(i), errNoTopic)
 		}
@@ -218,9 +219,9 @@ func TestRetryAllMakesTheWaitingCallsOfOneFunctionDue(t *testing.T) {
 
 func TestKeptDeadLetterIsSentAgainWithoutItsFinishedSteps(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, stores.Open(t, name), idem.WithDeadLetterInput(), idem.WithTombstone(time.Hour))
+		o := newOutbox(t, allstores.Open(t, name), idem.WithDeadLetterInput(), idem.WithTombstone(time.Hour))
 		charges, failure := 0, idem.Permanent(errNoTopic)
 		o.send = func(ctx context.Context) error {
 			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return 0, nil })
@@ -348,9 +349,9 @@ func TestDeadLetterIsKeptForItsRetentionAndAnErrorForWeeks(t *testing.T) {
 
 func TestJobWithAnUnknownOutcomeShowsItsInputAndIsTheOnlyCopy(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.All, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, stores.Open(t, name))
+		o := newOutbox(t, allstores.Open(t, name))
 		o.send = func(ctx context.Context) error {
 			engine.FromContext(ctx).RefuseStep() // as a step does whose record may have expired
 			return errNoTopic

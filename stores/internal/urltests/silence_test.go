@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/stores"
 )
@@ -24,7 +25,7 @@ var sqlServers = []testenv.Name{testenv.Postgres, testenv.MySQL}
 // urlOf returns the URL of a new store, without parameters.
 func urlOf(t *testing.T, name testenv.Name) url.URL {
 	t.Helper()
-	place := fixtures.NewPlace(t, name)
+	place := allstores.NewPlace(t, name)
 	parsed, err := stores.Parse(place.DSN)
 	testenv.Must(t, err)
 	u, err := url.Parse(parsed.Address)
@@ -86,7 +87,7 @@ func TestSilentConnectionDoesNotKeepItsPlaceInThePool(t *testing.T) {
 
 func TestRequestToASilentServerEndsWithoutADeadline(t *testing.T) {
 	t.Parallel()
-	fixtures.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		address, proxy := behindProxy(t, name)
 		db := poolOf(open(t, address, stores.Options{Timeout: short}))
@@ -104,7 +105,7 @@ func TestSlowStatementIsNotTakenForSilence(t *testing.T) {
 	slow := map[testenv.Name]string{
 		testenv.Postgres: "SELECT pg_sleep(12)", testenv.MySQL: "SELECT SLEEP(12)", testenv.MariaDB: "SELECT SLEEP(12)",
 	}
-	fixtures.Each(t, append([]testenv.Name{testenv.MariaDB}, sqlServers...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{testenv.MariaDB}, sqlServers...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		address, _ := behindProxy(t, name)
 		_, err := poolOf(open(t, address, stores.Options{Timeout: short})).ExecContext(t.Context(), slow[name])
@@ -114,7 +115,7 @@ func TestSlowStatementIsNotTakenForSilence(t *testing.T) {
 
 func TestCloseEndsRequestsToASilentServer(t *testing.T) {
 	t.Parallel()
-	fixtures.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		address, proxy := behindProxy(t, name)
 		store := open(t, address, stores.Options{Timeout: time.Hour})
@@ -136,7 +137,7 @@ func TestCloseEndsRequestsToASilentServer(t *testing.T) {
 
 func TestOfSeveralHostsOneThatAnswersIsUsed(t *testing.T) {
 	t.Parallel()
-	fixtures.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		silent, err := net.Listen("tcp", "127.0.0.1:0")
 		testenv.Must(t, err)

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	fixtures "github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/stores"
 )
 
@@ -49,7 +49,7 @@ var spellings = []struct {
 
 func TestEveryStoreChecksItsServerAsTheURLAsks(t *testing.T) {
 	t.Parallel()
-	fixtures.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		dir := testenv.Certificates(t)
 		u, port := serverWithTLS(t, name, dir)
@@ -189,7 +189,7 @@ func copyMySQLPacket(to io.Writer, from io.Reader) error {
 
 func TestErrorShowsNoKeyThatStandsInTheURL(t *testing.T) {
 	t.Parallel()
-	fixtures.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, append([]testenv.Name{testenv.Redis}, sqlServers...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		dir := testenv.Certificates(t)
 		u, port := serverWithTLS(t, name, dir)

@@ -14,9 +14,9 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/network"
 	"github.com/idem-go/idem/internal/testenv/storeclock"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestConformance(t *testing.T) {
@@ -102,7 +102,7 @@ func (h *harness) peer(t testing.TB, d driver.Driver) driver.Driver {
 func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	t.Helper()
 	prefix, _ := h.prefixes.Load(d)
-	return stores.RedisContains(t, h.first, prefix.(string), text)
+	return allstores.RedisContains(t, h.first, prefix.(string), text)
 }
 
 // skewed is like peer, but opens a new client.

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/backlog"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -25,7 +26,7 @@ var withRowLocks = []testenv.Name{testenv.Postgres, testenv.MySQL, testenv.Maria
 
 // outboxTable is the table of a store on one connection, so that the counters of its session see all statements.
 type outboxTable struct {
-	stores.Store
+	allstores.Store
 
 	t       *testing.T
 	name    testenv.Name
@@ -35,7 +36,7 @@ type outboxTable struct {
 
 func newOutboxTable(t *testing.T, name testenv.Name) *outboxTable {
 	t.Helper()
-	place := stores.NewPlace(t, name)
+	place := allstores.NewPlace(t, name)
 	o := &outboxTable{Store: place.Open(t), t: t, name: name, table: place.Table}
 	o.DB.SetMaxOpenConns(1)
 	if name == testenv.Postgres {
@@ -100,7 +101,7 @@ func (o *outboxTable) readSoFar() (n int) {
 func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it fills a large table")
-	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
 			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
@@ -134,7 +135,7 @@ func TestSQLiteFindsUnfinishedKeysByAnIndexAndWithoutSorting(t *testing.T) {
 
 func TestVerifyPrintsTheIndexThatMigrateDoesNotAdd(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		o := newOutboxTable(t, name)
 		store, _ := driver.As[*idemsql.Store](o.Driver)
@@ -201,10 +202,10 @@ func (o *outboxTable) wantLockTimeout(script string) {
 // An open transaction repeats the oldest calls, which locks more than a page of rows.
 func TestLockedCallsDelayNoOther(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		const locked, free = 60, 5
-		d, db := stores.SQL(t, name)
+		d, db := allstores.SQL(t, name)
 		db.SetMaxOpenConns(5)
 		store, _ := driver.As[*idemsql.Store](d)
 		op := stores.Operation(t, "events", d, idem.AtLeastOnce)
@@ -244,7 +245,7 @@ func TestLockedCallsDelayNoOther(t *testing.T) {
 func TestSearchReadsNoCallsOfAnotherFunction(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it fills a large table")
-	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false} {
 			o := newOutboxTable(t, name)
@@ -282,7 +283,7 @@ func (o *outboxTable) leaveWaiting(id string) driver.PostponeParams {
 
 func TestUnfinishedKeysAreFoundAndPostponedWithoutTheIndexAndWithSafeUpdates(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		o := newOutboxTable(t, name)
 		resumer, _ := driver.As[driver.Resumer](o.Driver)

@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -24,7 +25,7 @@ func wantConfigError(t *testing.T, err error, text string) {
 
 func TestOwnTransactionRefusesOptionsThatWouldDefeatIt(t *testing.T) {
 	t.Parallel()
-	store := stores.Open(t, testenv.SQLite)
+	store := allstores.Open(t, testenv.SQLite)
 	create := func(d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) error {
 		return testenv.ErrorOf(idem.New("payments", d, g, append(opts, idem.WithOwnTransaction())...))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
 // till is a program that commits its own transactions, each of which adds an entry to the bank's ledger.
@@ -29,7 +29,7 @@ func openTill(t *testing.T, server testenv.Name) till {
 
 func eachTill(t *testing.T, test func(*testing.T, till)) {
 	t.Helper()
-	stores.Each(t, stores.Databases, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		test(t, openTill(t, name))
 	})
@@ -90,7 +90,7 @@ func (x till) want(op *idem.Operation, fn func(context.Context) error, wantErr e
 
 func (x till) wantPayments(want int) {
 	x.t.Helper()
-	if err := stores.WantRows(x.store.DB(), x.Prefix+"_entries", want); err != nil {
+	if err := allstores.WantRows(x.store.DB(), x.Prefix+"_entries", want); err != nil {
 		x.t.Error(err)
 	}
 }

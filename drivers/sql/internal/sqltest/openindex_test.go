@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/sqlite"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -85,7 +86,7 @@ func (o *outboxTable) uncompletedKeys(keySpace string) (keys []driver.Key) {
 
 func TestOpenIndexCanBeAddedAndDroppedWithoutChangingAnyList(t *testing.T) {
 	t.Parallel()
-	stores.Each(t, []testenv.Name{testenv.Postgres, testenv.SQLite}, func(t *testing.T, name testenv.Name) {
+	allstores.Each(t, []testenv.Name{testenv.Postgres, testenv.SQLite}, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		o := newOutboxTable(t, name)
 		op := stores.Operation(t, "pay", o.Driver, idem.AtMostOnce)

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/storeclock"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // matrix is the file with the expected results of the conformance suite.
@@ -66,7 +66,7 @@ func sqliteHarness() conformance.Harness {
 		},
 		Contains: func(t testing.TB, d driver.Driver, text []byte) bool {
 			t.Helper()
-			return stores.TableContains(t, of(d).db, "idem_records", text)
+			return allstores.TableContains(t, of(d).db, "idem_records", text)
 		},
 		Peer: peer, Skewed: peer,
 		Effect: func(ctx context.Context, id string) error { return effect(id)(ctx) },

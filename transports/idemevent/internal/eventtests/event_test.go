@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemevent"
@@ -28,11 +29,11 @@ var errBroken = idem.Permanent(errors.New("broken"))
 // TestEvents runs the tests with each store and guarantee.
 func TestEvents(t *testing.T) {
 	t.Parallel()
-	for _, name := range stores.All {
+	for _, name := range allstores.All {
 		t.Run(string(name), func(t *testing.T) {
 			t.Parallel()
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-				d := stores.Open(t, name)
+				d := allstores.Open(t, name)
 				if !d.Capabilities().Guarantees.Has(g) {
 					continue
 				}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/lostresponse"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -25,7 +26,7 @@ func TestStatusOfALostResponseAgreesWithItsRetry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			op := stores.Operation(t, "payments", stores.Open(t, testenv.SQLite), idem.AtLeastOnce, c.opts...)
+			op := stores.Operation(t, "payments", allstores.Open(t, testenv.SQLite), idem.AtLeastOnce, c.opts...)
 			retry := lostresponse.Send(t, op, nil)
 			handler, err := idemhttp.StatusHandler(op, "POST /payments", idemhttp.WithoutPrincipal())
 			testenv.Must(t, err)

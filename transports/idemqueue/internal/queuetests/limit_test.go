@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/outage"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
@@ -20,7 +21,7 @@ import (
 func TestMessageThatReachesTheLimitIsADeadLetter(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-		w := watch(t, stores.Open(t, testenv.SQLite), g, idemqueue.WithMaxFailures(3))
+		w := watch(t, allstores.Open(t, testenv.SQLite), g, idemqueue.WithMaxFailures(3))
 		w.end = func() error { return errBroken }
 		w.wants(t, message{Header: "order-7"}, idemqueue.Retry, 1)
 		w.wants(t, message{Header: "order-8"}, idemqueue.Retry, 2)
@@ -69,7 +70,7 @@ func TestTransientFailuresDoNotCountTowardsTheLimit(t *testing.T) {
 func TestStrictDoesNotSwitchTheLimitOff(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-		op := stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g)
+		op := stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g)
 		c := &consumer{}
 		var err error
 		c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, idemqueue.WithMaxFailures(2))
@@ -121,7 +122,7 @@ func TestViolatedConstraintCountsTowardsTheLimit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			store, db := stores.SQL(t, testenv.Postgres)
+			store, db := allstores.SQL(t, testenv.Postgres)
 			orders := testenv.UniqueName()
 			db.MustExec("CREATE TABLE " + orders + " (id integer " + tc.constraint + ")")
 			defer db.MustExec("DROP TABLE " + orders)

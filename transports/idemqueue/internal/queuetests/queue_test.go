@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
@@ -72,11 +73,11 @@ var errBroken = errors.New("broken")
 func TestFailedMessageRunsAgainAndFinishedMessageIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
-		for _, g := range stores.Guarantees(name) {
+		for _, g := range allstores.Guarantees(name) {
 			if g == idem.AtMostOnce { // a handler that has failed does not run again
 				continue
 			}
-			c := consume(t, stores.Open(t, name), g, brokenIsStorable)
+			c := consume(t, allstores.Open(t, name), g, brokenIsStorable)
 			c.end = func() error { return errBroken } // a domain failure, which an operation stores by default
 			if d := c.wants(t, message{Header: "k"}, idemqueue.Retry, 1); !errors.Is(d.Err, errBroken) {
 				t.Errorf("got %v, want errBroken", d.Err)
@@ -98,7 +99,7 @@ func TestMessageThatFailsBecauseOfABugIsADeadLetter(t *testing.T) {
 		return idem.KindUnknown
 	})
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
-		c := consume(t, stores.Open(t, testenv.SQLite), g, bug)
+		c := consume(t, allstores.Open(t, testenv.SQLite), g, bug)
 		c.end = func() error { return errBroken }
 		c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
 		c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 2) // somebody has returned the message to the queue
@@ -228,8 +229,8 @@ func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 func TestBatchHandlerReturnsADecisionForEachMessage(t *testing.T) {
 	t.Parallel()
 	for _, name := range []testenv.Name{stores.InMemory, testenv.SQLite} {
-		for _, g := range stores.Guarantees(name) {
-			op := stores.Operation(t, "orders", stores.Open(t, name), g, brokenIsStorable)
+		for _, g := range allstores.Guarantees(name) {
+			op := stores.Operation(t, "orders", allstores.Open(t, name), g, brokenIsStorable)
 			broken := true
 			var runs atomic.Int64
 			handle, err := idemqueue.BatchHandler(op, "charge", keyOf, func(_ context.Context, m message) error {

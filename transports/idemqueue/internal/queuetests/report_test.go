@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/ratelog"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -47,8 +48,8 @@ func (w *watched) wantsReports(t *testing.T, kind idem.NoticeKind, notices, line
 
 func TestPermanentFailureIsADeadLetterUnderEveryGuarantee(t *testing.T) {
 	t.Parallel()
-	for _, g := range stores.Guarantees(testenv.SQLite) {
-		w := watch(t, stores.Open(t, testenv.SQLite), g)
+	for _, g := range allstores.Guarantees(testenv.SQLite) {
+		w := watch(t, allstores.Open(t, testenv.SQLite), g)
 		w.end = func() error { return fmt.Errorf("decoding: %w", idem.Permanent(errBroken)) }
 		w.wants(t, message{Header: "order-7"}, idemqueue.DeadLetter, 1)
 		w.wantsReports(t, idem.NoticeDeadLetter, 1, 1, "order-7", "handler=charge", "decoding: broken")
@@ -86,7 +87,7 @@ func TestRepeatedFailuresAreCountedAndLoggedOncePerPeriod(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
 		synctest.Test(t, func(t *testing.T) {
-			w := watch(t, stores.Open(t, testenv.SQLite), g)
+			w := watch(t, allstores.Open(t, testenv.SQLite), g)
 			w.end = func() error { return errBroken }
 			w.wants(t, message{Header: "order-7"}, idemqueue.Retry, 1)
 			w.wantsReports(t, idem.NoticeRepeatedFailure, 0, 0)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -15,7 +16,7 @@ import (
 func TestStrictLetsAMessageWithoutAKeyStoreAJob(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-		store := stores.Open(t, testenv.SQLite)
+		store := allstores.Open(t, testenv.SQLite)
 		events := stores.Operation(t, "events", store, idem.AtLeastOnce)
 		var sent atomic.Int64
 		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error {

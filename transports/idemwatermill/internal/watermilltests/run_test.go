@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemwatermill"
 )
@@ -24,7 +25,7 @@ func TestOwnAcknowledgementsWorkAsWithoutTheMiddleware(t *testing.T) {
 		router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 		testenv.Must(t, err)
 		if g != 0 {
-			once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+			once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
 			testenv.Must(t, err)
 			router.AddMiddleware(once)
 		}
@@ -50,7 +51,7 @@ func TestOwnAcknowledgementsWorkAsWithoutTheMiddleware(t *testing.T) {
 
 func TestAckWaitsForTheCommit(t *testing.T) {
 	t.Parallel()
-	h := protect(t, stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), idem.ExactlyOnce))
+	h := protect(t, stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), idem.ExactlyOnce))
 	consumed := orderMessage("k")
 	h.end = func(m *message.Message) ([]*message.Message, error) {
 		m.Ack()
@@ -80,8 +81,8 @@ func TestMessagesKeepTheValuesOfTheHandlerAndLoseTheRun(t *testing.T) {
 	t.Parallel()
 	type traceKey struct{}
 	type spanKey struct{}
-	for _, g := range stores.Guarantees(testenv.SQLite) {
-		once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+	for _, g := range allstores.Guarantees(testenv.SQLite) {
+		once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
 		testenv.Must(t, err)
 		receipt := message.NewMessage("receipt", nil)
 		handle := once(func(m *message.Message) ([]*message.Message, error) {

@@ -1,4 +1,4 @@
-package stores
+package allstores
 
 import (
 	"bytes"
