@@ -43,6 +43,7 @@ var tasks = map[string]func(context.Context, task, driver.Driver) error{
 
 func TestMain(m *testing.M) {
 	childProcess.Main(child)
+	serverProcess.Main(serveUntilCrash)
 	testenv.UseMemory()
 	leaks.VerifyTestMain(m)
 }

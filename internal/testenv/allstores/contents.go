@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/jmoiron/sqlx"
-	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/rediskeys"
 )
 
 // Contains reports whether a record at the place contains the text. It reads the server, and does not ask the driver.
@@ -20,7 +20,7 @@ func (p Place) Contains(tb testing.TB, text []byte) bool {
 	defer server.Close()
 
 	if server.DB == nil {
-		return RedisContains(tb, server.Redis, p.Table+":", text)
+		return rediskeys.Contain(tb, server.Redis, p.Table+":", text)
 	}
 
 	return TableContains(tb, server.DB, p.Table, text)
@@ -35,27 +35,4 @@ func TableContains(tb testing.TB, db *sqlx.DB, table string, text []byte) bool {
 	testenv.Must(tb, db.SelectContext(tb.Context(), &outcomes, "SELECT outcome FROM "+table))
 
 	return bytes.Contains(bytes.Join(outcomes, nil), text)
-}
-
-// RedisContains reports whether a string whose key has the prefix contains the text.
-func RedisContains(tb testing.TB, client rueidis.Client, prefix string, text []byte) bool {
-	tb.Helper()
-
-	for _, node := range client.Nodes() {
-		keys, err := node.Do(tb.Context(), node.B().Keys().Pattern(prefix+"[0-9]*").Build()).AsStrSlice()
-		testenv.Must(tb, err)
-
-		for _, key := range keys {
-			value, err := client.Do(tb.Context(), client.B().Get().Key(key).Build()).AsBytes()
-			if !rueidis.IsRedisNil(err) {
-				testenv.Must(tb, err)
-			}
-
-			if bytes.Contains(value, text) {
-				return true
-			}
-		}
-	}
-
-	return false
 }
