@@ -126,7 +126,7 @@ func refactors() map[string]refactor {
 			findings: says("was: fingerprint", "omitzero"),
 			safe: requesting(struct {
 				Cents int
-				Fee   int `json:",omitzero"`
+				Fee   int `json:"fee,omitzero"`
 			}{Cents: 500}),
 		},
 		"former fingerprint": {
@@ -310,7 +310,7 @@ func refactors() map[string]refactor {
 		"result field narrowed": {
 			old:      edited(bill{500, 1}),
 			broken:   edited(struct{ Cents, Fee int8 }{5, 1}),
-			findings: says("Keep the field types"),
+			findings: says("Keep the types"),
 		},
 		"result kind": {
 			old:      returning(500),

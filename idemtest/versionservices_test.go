@@ -89,15 +89,16 @@ func inOrder(bodies ...body) body {
 		for _, b := range bodies {
 			fns = append(fns, b(p))
 		}
-		return func(ctx context.Context) (all string, _ error) {
+		return func(ctx context.Context) (string, error) {
+			var all strings.Builder
 			for _, fn := range fns {
 				id, err := fn(ctx)
 				if err != nil {
 					return "", err
 				}
-				all += id + ";"
+				all.WriteString(id + ";")
 			}
-			return all, nil
+			return all.String(), nil
 		}
 	}
 }
