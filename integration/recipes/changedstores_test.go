@@ -13,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -74,10 +75,10 @@ func TestRowsCanBeCopiedToAnotherKindOfDatabase(t *testing.T) {
 	} {
 		t.Run(string(from+" to "+to), func(t *testing.T) {
 			t.Parallel()
-			source := stores.NewPlace(t, from)
-			target := stores.NewPlace(t, to)
+			source := allstores.NewPlace(t, from)
+			target := allstores.NewPlace(t, to)
 			var charges []string
-			pay := func(place stores.Place, order string, afterCharge error) error {
+			pay := func(place allstores.Place, order string, afterCharge error) error {
 				orders := stores.Operation(t, "orders", place.Open(t).Driver, idem.AtLeastOnce)
 				return idem.Do(t.Context(), order, func(ctx context.Context) error {
 					_, err := idem.Step(ctx, "charge", func(context.Context) (bool, error) {
@@ -99,7 +100,7 @@ func TestRowsCanBeCopiedToAnotherKindOfDatabase(t *testing.T) {
 	}
 }
 
-func copyRecordRows(t *testing.T, source, target stores.Place) {
+func copyRecordRows(t *testing.T, source, target allstores.Place) {
 	t.Helper()
 	db := target.Open(t).DB
 	rows := must(source.Open(t).DB.Queryx("SELECT * FROM " + source.Table))
