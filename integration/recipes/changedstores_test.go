@@ -103,7 +103,7 @@ func TestRowsCanBeCopiedToAnotherKindOfDatabase(t *testing.T) {
 func copyRecordRows(t *testing.T, source, target allstores.Place) {
 	t.Helper()
 	db := target.Open(t).DB
-	rows := must(source.Open(t).DB.Queryx("SELECT * FROM " + source.Table))
+	rows := must(source.Open(t).DB.Queryx("SELECT * FROM " + source.Table)) //nolint:unqueryvet // a copy needs every column
 	defer rows.Close()
 	for rows.Next() {
 		row := map[string]any{}
