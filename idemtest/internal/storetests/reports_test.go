@@ -377,7 +377,7 @@ func TestFailedCheckPointsToProcessEffectOnlyIfTheWritesWereRight(t *testing.T) 
 	checkFailures(t, map[string]failure{
 		"provider is called without a key": {
 			subtest: "crash_before_COMMIT",
-			want:    []string{"the card was charged 2 times", "declare it with Process.Effect"},
+			want:    []string{"the card was charged 2 times", "declare calls to other services with Process.Effect"},
 			test: func(t *testing.T, b bank) {
 				var charges atomic.Int64
 				chargedOnce := idemtest.WithCheck(func(idemtest.End) error {
