@@ -10,6 +10,11 @@ import (
 // trailing zeros, and a power of ten: 120 is 12e1, 0.5 is 5e-1, and zero is
 // 0e0.
 func appendNumber(dst []byte, text string) ([]byte, error) {
+	if isPositiveInteger(text) { // the usual case
+		digits := strings.TrimRight(text, "0")
+		return appendScaled(dst, digits, len(text)-len(digits)), nil
+	}
+
 	mantissa, exponent := text, 0
 	if i := strings.IndexAny(text, "eE"); i >= 0 {
 		var err error
@@ -30,6 +35,28 @@ func appendNumber(dst []byte, text string) ([]byte, error) {
 	if trimmed == "" {
 		return append(dst, "0e0"...), nil
 	}
-	dst = append(append(dst, sign...), trimmed...)
-	return strconv.AppendInt(append(dst, 'e'), int64(exponent), 10), nil
+	return appendScaled(append(dst, sign...), trimmed, exponent), nil
+}
+
+func isPositiveInteger(number string) bool {
+	for i := range len(number) {
+		if number[i] < '0' || number[i] > '9' {
+			return false
+		}
+	}
+	return number != "0"
+}
+
+func appendScaled(dst []byte, digits string, exponent int) []byte {
+	dst = append(dst, digits...)
+	dst = append(dst, 'e')
+	return appendInt(dst, exponent)
+}
+
+// appendInt appends n in decimal, with a shortcut for the single digit that most lengths and exponents have.
+func appendInt(dst []byte, n int) []byte {
+	if n >= 0 && n <= 9 {
+		return append(dst, '0'+byte(n))
+	}
+	return strconv.AppendInt(dst, int64(n), 10)
 }

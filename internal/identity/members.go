@@ -98,6 +98,11 @@ func marshalMethod(t reflect.Type, addressable bool) string {
 	if addressable {
 		t = reflect.PointerTo(t)
 	}
+	return marshalMethodInSet(t)
+}
+
+// marshalMethodInSet is cached because searching a large method set, such as time.Time's, is slow.
+var marshalMethodInSet = shape.Cached(func(t reflect.Type) string {
 	switch {
 	case t.Implements(reflect.TypeFor[json.Marshaler]()):
 		return "MarshalJSON"
@@ -105,7 +110,7 @@ func marshalMethod(t reflect.Type, addressable bool) string {
 		return "MarshalText"
 	}
 	return ""
-}
+})
 
 // needsJSONCorrection reports whether any value of a type could need a [jsonCorrector].
 var needsJSONCorrection = shape.Cached(func(t reflect.Type) bool {
