@@ -28,6 +28,20 @@ func BenchmarkEnlist(b *testing.B) {
 	}
 }
 
+// BenchmarkEnlistRowSize reports the size of the row that Enlist adds to each commit on PostgreSQL, without its index entries.
+func BenchmarkEnlistRowSize(b *testing.B) {
+	db := connectServer(b, "pgx", testenv.Backend(b, testenv.Postgres))
+	call := db.numbered(db.enlisting(b))
+	for b.Loop() {
+		testenv.Must(b, call(b.Context()))
+	}
+
+	var bytes float64
+	query := "SELECT avg(pg_column_size(r.*)) FROM " + db.table + " r WHERE scope <> 'payments'"
+	testenv.Must(b, db.GetContext(b.Context(), &bytes, query))
+	b.ReportMetric(bytes, "bytes/row")
+}
+
 func (db *serverDB) enlisting(b *testing.B) work {
 	b.Helper()
 	store := db.lease.Driver().(*idemsql.Store)

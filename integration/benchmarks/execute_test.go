@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
@@ -45,12 +46,24 @@ func compare(b *testing.B, keys []string) {
 		op := stores.Operation(b, "payments", store, idem.AtLeastOnce)
 		hand := byHand{records: map[string]handRecord{}}
 		for some := range slices.Chunk(keys, memoryTurn) {
-			ours.run(b, some, func(key string) (receipt, error) {
-				return idem.Execute(b.Context(), key, charge, idem.On(op))
+			ours.run(b, some, func(key string) error {
+				return checkReceipt(idem.Execute(b.Context(), key, charge, idem.On(op)))
 			})
-			theirs.run(b, some, func(key string) (receipt, error) { return hand.execute(b.Context(), key, charge) })
+			theirs.run(b, some, func(key string) error { return checkReceipt(hand.execute(b.Context(), key, charge)) })
 		}
 	}
+	reportSides(b, ours, theirs)
+}
+
+func checkReceipt(got receipt, err error) error {
+	if err == nil && got != want {
+		return fmt.Errorf("got %v, want %v", got, want)
+	}
+	return err
+}
+
+func reportSides(b *testing.B, ours, theirs side) {
+	b.Helper()
 	ratios := make([]float64, len(ours.times))
 	for i := range ratios {
 		ratios[i] = ours.times[i] / theirs.times[i]
@@ -67,14 +80,14 @@ type side struct {
 	bytes, allocs uint64
 }
 
-func (s *side) run(b *testing.B, keys []string, execute func(key string) (receipt, error)) {
+func (s *side) run(b *testing.B, keys []string, execute func(key string) error) {
 	b.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	began := time.Now()
 	for _, key := range keys {
-		if got, err := execute(key); err != nil || got != want {
-			b.Fatal(got, err)
+		if err := execute(key); err != nil {
+			b.Fatal(err)
 		}
 	}
 	s.times = append(s.times, float64(time.Since(began))/memoryTurn)
