@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/shopspring/decimal"
 	"google.golang.org/grpc"
 	testpb "google.golang.org/grpc/interop/grpc_testing"
@@ -48,15 +49,24 @@ func simulatedPrice[T any](amount T) func(*idemtest.Process) idemtest.Call {
 	}
 }
 
+// textUUID has no binary form, like the UUID in Go 1.27's standard library, which older versions can't import.
+type textUUID [16]byte
+
+func (u *textUUID) MarshalText() ([]byte, error)    { return uuid.UUID(*u).MarshalText() }
+func (u *textUUID) UnmarshalText(text []byte) error { return (*uuid.UUID)(u).UnmarshalText(text) }
+
 func TestEarlierVersionsJudgeChangesToOtherLibrariesTypes(t *testing.T) {
 	t.Parallel()
 	const oldMethod, newMethod = testpb.TestService_UnaryCall_FullMethodName, testpb.TestService_CacheableUnaryCall_FullMethodName
 	versions := map[string]func(*idemtest.Process) idemtest.Call{
-		"old method": simulatedRPC(oldMethod),
-		"new method": simulatedRPC(newMethod),
-		"old scope":  simulatedRPC(newMethod, idemgrpc.WithScope(oldMethod, newMethod)),
-		"string":     simulatedPrice("9.5"),
-		"decimal":    simulatedPrice(decimal.RequireFromString("9.5")),
+		"old method":  simulatedRPC(oldMethod),
+		"new method":  simulatedRPC(newMethod),
+		"old scope":   simulatedRPC(newMethod, idemgrpc.WithScope(oldMethod, newMethod)),
+		"string":      simulatedPrice("9.5"),
+		"decimal":     simulatedPrice(decimal.RequireFromString("9.5")),
+		"UUID":        simulatedPrice(uuid.NameSpaceURL),
+		"UUID string": simulatedPrice(uuid.NameSpaceURL.String()),
+		"text UUID":   simulatedPrice(textUUID(uuid.NameSpaceURL)),
 	}
 
 	// A harmful change fails its test, so each version runs in a child process.
@@ -78,6 +88,9 @@ func TestEarlierVersionsJudgeChangesToOtherLibrariesTypes(t *testing.T) {
 		{"old method", "old scope", "PASS"},
 		{"string", "decimal", "PASS"},
 		{"decimal", "string", "after a deployment, the retry receives"},
+		{"UUID string", "UUID", "PASS"},
+		{"UUID", "UUID string", "after a deployment, the retry receives"},
+		{"UUID", "text UUID", "after a deployment"},
 	} {
 		dir := t.TempDir()
 		expectOutput(dir, c.from, "PASS")
