@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/idemtest/internal/versionfile"
+	"github.com/idem-go/idem/internal/outcome"
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
@@ -24,7 +25,9 @@ var testedMainPath = sync.OnceValue(func() string {
 	return strings.TrimSuffix(info.Path, ".test")
 })
 
+// productionTypeName also undoes Go 1.27's renaming of json.RawMessage, which idem ignores, so that upgrading Go needs no save.
 func productionTypeName(name string) string {
+	name = strings.ReplaceAll(name, "encoding/json/jsontext.Value", "encoding/json.RawMessage")
 	return strings.ReplaceAll(name, testedMainPath()+".", "main.")
 }
 
@@ -52,11 +55,21 @@ func withTestTypeNames(record versionfile.Record, current []string) versionfile.
 // renameType changes the type's name in an outcome or input, unless a transform hides it.
 func renameType(stored versionfile.Bytes, rename func(string) string) versionfile.Bytes {
 	value := parseStored([]byte(stored))
-	name := rename(value.Name)
+	prefix, typeName := splitStoredName(value)
+	name := prefix + rename(typeName)
 	if value.Kind != envelope.Value || name == value.Name {
 		return stored
 	}
 	data := envelope.AppendHeader(nil, value.Kind, value.Codec, name, value.Text)
 	data = append(data, value.Payload...)
 	return versionfile.Bytes(envelope.Close(data))
+}
+
+// splitStoredName separates a type's name from the prefix that an input has under idem.WithResumeValues.
+func splitStoredName(value envelope.Outcome) (prefix, typeName string) {
+	typeName, _, err := outcome.CutValues(&value)
+	if err != nil {
+		return "", value.Name
+	}
+	return strings.TrimSuffix(value.Name, typeName), typeName
 }

@@ -31,6 +31,13 @@ func TestChild(t *testing.T) { //nolint:tparallel // schedules run one after the
 		build = running(inStep("a", charging), inStep("b", shipping))
 	case "mistake":
 		build = mistakes["new key in each run"].as(true)
+	case "own assertion":
+		build = func(p *Process) Call {
+			if p.world.restorableStore != nil {
+				t.Error("the test's own assertion failed")
+			}
+			return shop{}.build(p)
+		}
 	case "opaque store":
 		build = shop{}.build
 		open = func(tb testing.TB) driver.Driver {
@@ -77,6 +84,7 @@ func TestFailingTestSavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=mistake"), "charge happened 2 times")
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=opaque store"), "implement driver.Inspector")
+	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=own assertion"), "nothing was saved")
 	wantFiles(t, dir, 0)
 }
 

@@ -488,16 +488,37 @@ func TestCallThatNeedsItsRowsStillChecksEffects(t *testing.T) {
 	}
 }
 
-func TestMainTypesAreNamedAsInProduction(t *testing.T) { //nolint:paralleltest // it replaces testedMainPath
+// treatPackageAsMain returns this package's import path.
+func treatPackageAsMain(t *testing.T) string {
+	t.Helper()
 	const path = "github.com/idem-go/idem/idemtest"
-	defer func(original func() string) { testedMainPath = original }(testedMainPath)
+	original := testedMainPath
+	t.Cleanup(func() { testedMainPath = original })
 	testedMainPath = func() string { return path }
+	return path
+}
 
+func TestMainTypesAreNamedAsInProduction(t *testing.T) { //nolint:paralleltest // it replaces testedMainPath
+	path := treatPackageAsMain(t)
 	refactor{
 		old:      returning(bill{}),
 		broken:   returning(invoice{}, idem.WithTypeName[invoice]("invoice", path+".bill")),
 		safe:     returning(invoice{}, idem.WithTypeName[invoice]("invoice", "main.bill")),
 		findings: []string{"was: type main.bill"},
+	}.check(t)
+}
+
+func TestMainTypeStaysReadableWhenContextValuesAreAdded(t *testing.T) { //nolint:paralleltest // it replaces testedMainPath
+	treatPackageAsMain(t)
+	mail := effectFor("mail", "mail", After())
+	withTenant := idem.WithResumeValues(
+		func(context.Context) map[string]string { return map[string]string{"tenant": "ann"} },
+		func(ctx context.Context, _ map[string]string) (context.Context, error) { return ctx, nil })
+
+	wantCompleteEndings(t, refactor{old: committing(inJob("mail", invoice{}, mail, withTenant))}.check(t))
+	refactor{
+		old:  committing(inJob("mail", invoice{}, mail)),
+		safe: committing(inJob("mail", invoice{}, mail, withTenant)),
 	}.check(t)
 }
 
