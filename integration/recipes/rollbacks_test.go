@@ -192,3 +192,36 @@ func TestFallbackIsSafeOnlyIfEveryProcessAgreesOnIt(t *testing.T) {
 		})
 	}
 }
+
+func TestNewFieldOfAStepIsSafeOnlyIfZeroMeansTheOldBehavior(t *testing.T) {
+	t.Parallel()
+	type (
+		original struct{ ID string }
+		extended struct {
+			ID                    string
+			EarnsPoints, NoPoints bool
+		}
+	)
+	for wantLedger, earnsPoints := range map[string]func(extended) bool{
+		"":       func(payment extended) bool { return payment.EarnsPoints },
+		"points": func(payment extended) bool { return !payment.NoPoints },
+	} {
+		s := newShop(t)
+		p := s.start()
+		err := idem.Do(p.ctx, "tea", func(ctx context.Context) error {
+			must(idem.Step(ctx, "pay", func(context.Context) (original, error) { return original{"ch-1"}, nil }))
+			return errTimeout
+		}, idem.On(p.op("orders", idem.AtLeastOnce, idem.WithTypeName[original]("payment"))))
+		expect(t, "the old code was interrupted", errors.Is(err, errTimeout), true)
+
+		ledger := p.op("ledger", idem.ExactlyOnce)
+		testenv.Must(t, idem.Do(p.ctx, "tea", func(ctx context.Context) error {
+			payment := must(idem.Step(ctx, "pay", func(context.Context) (extended, error) { return extended{ID: "ch-2", EarnsPoints: true}, nil }))
+			if !earnsPoints(payment) {
+				return nil
+			}
+			return bookStep(ctx, ledger, "points")
+		}, idem.On(p.op("orders", idem.AtLeastOnce, idem.WithTypeName[extended]("payment")))))
+		expect(t, "ledger", s.ledger(), wantLedger)
+	}
+}
