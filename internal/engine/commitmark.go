@@ -16,8 +16,9 @@ import (
 // commitMarkTimeout limits the wait for an open transaction that holds the mark.
 const commitMarkTimeout = 10 * time.Second
 
-const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open; have the server end idle transactions, and " +
-	"if this recurs, look for a frozen process, a slow store, or a path that neither commits nor rolls back"
+const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still be open because its process froze or lost its " +
+	"connection; have the server end idle transactions; if this recurs, look for a slow store or a path that never commits or " +
+	"rolls back"
 
 // ErrCommittedWithoutResult explains the warning about a key that ends because of its mark.
 var ErrCommittedWithoutResult = errors.New("the function crashed or failed after its enlisted transaction committed, so retries " +
