@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261230194242-49ca51e7b5d3
+require github.com/idem-go/idem v0.0.0-20261231034148-5910633552c0
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 
