@@ -15,12 +15,9 @@ import (
 // opaqueStore hides a store's optional interfaces.
 type opaqueStore struct{ driver.Driver }
 
-func TestChild(t *testing.T) { //nolint:tparallel // schedules run one after the other
-	t.Parallel()
-	dir := os.Getenv("IDEM_TEST_VERSIONS")
-	if dir == "" {
-		t.Skip("only runChild runs this test")
-	}
+// exploreAsChild is the user's test that runChild runs.
+func exploreAsChild(t *testing.T, dir string) {
+	t.Helper()
 
 	build := running(inStep("a", charging))
 	open := openMemory
@@ -49,11 +46,11 @@ func TestChild(t *testing.T) { //nolint:tparallel // schedules run one after the
 }
 
 const (
-	wholeTest = "-test.run=^TestChild$"
+	wholeTest = "-test.run=^TestFailingTestSavesNothing$"
 	withSave  = "IDEMTEST_SAVE=1"
 )
 
-// runChild returns TestChild's output if it fails, and "" if it passes.
+// runChild returns the child's output if it fails, and "" if it passes.
 func runChild(t *testing.T, dir, flag string, env ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], wholeTest, flag)
@@ -81,6 +78,12 @@ func TestVersionIsSavedOnlyOnRequestAndOutsideCI(t *testing.T) {
 
 func TestFailingTestSavesNothing(t *testing.T) {
 	t.Parallel()
+	// Every child process enters through this test.
+	if dir := os.Getenv("IDEM_TEST_VERSIONS"); dir != "" {
+		exploreAsChild(t, dir)
+		return
+	}
+
 	dir := t.TempDir()
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=mistake"), "charge happened 2 times")
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=opaque store"), "implement driver.Inspector")
@@ -112,7 +115,7 @@ func TestOneStateCanBeRepeatedByItsName(t *testing.T) {
 	wantReport(t, runChild(t, dir, wholeTest, withSave))
 
 	output := runChild(t, dir, wholeTest, renamed)
-	name := regexp.MustCompile(`TestChild/earlier_versions/\S+/crash_after_charge`).FindString(output)
+	name := regexp.MustCompile(`TestFailingTestSavesNothing/earlier_versions/\S+/crash_after_charge`).FindString(output)
 	if name == "" {
 		t.Fatalf("no subtest is named after the state:\n%s", output)
 	}
