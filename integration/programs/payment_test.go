@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 
@@ -33,6 +34,8 @@ type payment struct {
 	refuses bool   // the first provider refuses the charge in this round
 	runs    int
 	effects [2][]int // the amounts of the runs of each step
+
+	requested []int // the amount of each call
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
@@ -180,6 +183,10 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	ctx = context.WithValue(context.WithValue(ctx, tenantKey{}, p.id), clientKey{}, true)
 	got, err := s.pay(ctx, order{p.id, cents})
 	p.notef("a call with %d cents returned %d, %v", cents, got, err)
+	p.requested = append(p.requested, cents)
+	if errors.Is(err, idem.ErrMismatch) && slices.Min(p.requested) == slices.Max(p.requested) {
+		p.breaks("a retry was rejected, although every call had the same amount")
+	}
 	if !errors.Is(err, idem.ErrMismatch) { // another request says nothing about this one
 		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared()
 	}
