@@ -100,7 +100,12 @@ func TestConcurrentInvocationsInOneProcessLeaveNoWorkBehind(t *testing.T) {
 	})
 	for i := range customers {
 		in.begin(json.RawMessage(orderFor(fmt.Sprint("customer-", i))), noTimeout)
-		<-charging
+		select {
+		case <-charging:
+		case got := <-in.results:
+			close(proceed)
+			t.Fatalf("got %+v before all customers were being charged", got)
+		}
 	}
 	close(proceed)
 
