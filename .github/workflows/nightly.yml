@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [core, tools, examples, sql, sql-conformance, drivers, mongo, mongo-failovers, dynamodb, transports, outages, programs, programs-mongo, programs-recovery, compat, metrics]
+        part: [core, tools, examples, etcd, lambda, sql, sql-conformance, drivers, mongo, mongo-failovers, dynamodb, transports, outages, programs, programs-mongo, programs-recovery, compat, metrics]
     # These tests kill their servers, so scripts/services must start them from packages, which it installs as root on Debian.
     container:
       image: golang:1.26-bookworm

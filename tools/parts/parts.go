@@ -29,7 +29,10 @@ var (
 var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
 	{name: "tools", folders: []string{"tools"}},
-	{name: "examples", servers: []string{"postgres", "redis", "dynamodb"}, folders: []string{"examples", "drivers/kv"}},
+	{name: "examples", servers: []string{"postgres", "redis"}, folders: []string{"examples", "drivers/kv"}},
+	// etcd's elections and Lambda's invocations have real deadlines, which they miss beside other packages.
+	{name: "etcd", folders: []string{"examples/etcd"}},
+	{name: "lambda", servers: []string{"dynamodb"}, folders: []string{"examples/lambda"}},
 	{name: "sql", servers: with(sqlServers, "pgbouncer", "galera"), folders: []string{"drivers/sql"}, skip: "Conform"},
 	{name: "sql-conformance", servers: sqlServers, folders: []string{"drivers/sql"}, run: "Conform"},
 	{
