@@ -25,16 +25,6 @@ var timeAttributes = map[string]time.Duration{
 	"resume_at": time.Microsecond, "due_at": time.Microsecond, "ttl": time.Second,
 }
 
-var dynamoLoadMu sync.Mutex
-
-// awaitTurnToLoadDynamo lets one test at a time put the emulator under load. It serves one request after another, even after
-// their clients have timed out, so with several such tests it never catches up with the retries.
-func awaitTurnToLoadDynamo(t *testing.T) {
-	t.Helper()
-	dynamoLoadMu.Lock()
-	t.Cleanup(dynamoLoadMu.Unlock)
-}
-
 func newDynamoPlace(t *testing.T) allstores.Place {
 	t.Helper()
 	proxy := dynamo.NewProxy(t)

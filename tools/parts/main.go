@@ -70,6 +70,9 @@ func (p part) arguments(ctx context.Context, root string) ([]string, error) {
 	}
 
 	args := []string{"-run=" + p.run, "-skip=" + p.skip}
+	if p.parallel > 0 {
+		args = append(args, fmt.Sprint("-parallel=", p.parallel))
+	}
 	for importPath := range strings.FieldsSeq(string(packages)) {
 		if p.has(path.Clean("." + strings.TrimPrefix(importPath, module))) {
 			args = append(args, importPath)

@@ -14,6 +14,8 @@ type part struct {
 	folders []string
 	// run and skip are the patterns of go test. They divide the tests of a folder that several parts name.
 	run, skip string
+	// parallel is how many tests of a package run at once, or 0 for the default of scripts/test.
+	parallel int
 	// workspace is the folder of another go.work that has the packages; empty: that of the repository.
 	workspace string
 }
@@ -56,7 +58,9 @@ var parts = []part{
 		name: "programs-recovery", servers: with(usualServers, mongoServers...),
 		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
 	},
-	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}},
+	// These tests keep the processors busy. With more at once, requests to the DynamoDB emulator time out, and their retries
+	// pile up in its proxy until that runs out of file descriptors.
+	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}, parallel: 2},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }
 
