@@ -105,13 +105,21 @@ func TestConcurrentInvocationsInOneProcessLeaveNoWorkBehind(t *testing.T) {
 		case got := <-in.results:
 			close(proceed)
 			t.Fatalf("got %+v before all customers were being charged", got)
+		case <-in.exited:
+			close(proceed)
+			t.Fatal("the process exited before all customers were being charged")
 		}
 	}
 	close(proceed)
 
 	for range customers {
-		if got := <-in.results; got.ending != responded {
-			t.Errorf("got %+v, want a response", got)
+		select {
+		case got := <-in.results:
+			if got.ending != responded {
+				t.Errorf("got %+v, want a response", got)
+			}
+		case <-in.exited:
+			t.Fatal("the process exited before its last response")
 		}
 	}
 	if d.hasUnfinishedJobs() {
