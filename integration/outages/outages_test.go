@@ -31,6 +31,9 @@ type trouble struct {
 	begin func(*testing.T, *program) (end func())
 	// leavers is how many further callers leave while they wait. Each may cost a connection, as it does without idem.
 	leavers int
+	// lateDials is how many of idem's dials may outlast their session check, and so overlap the next check's extra connection.
+	// That takes a handshake that hangs for more than ten seconds.
+	lateDials int
 }
 
 func anyClient(client) bool    { return true }
@@ -45,7 +48,7 @@ var troubles = []trouble{
 	{name: "queue of a pooler", applies: onPostgres, site: siteOptions{pooler: true}, lasts: long, begin: fillPooler},
 	{name: "lock wait", applies: onSQL, lasts: long, begin: lockTables},
 	{name: "slow commit", applies: onPostgres, lasts: long, begin: delayCommits},
-	{name: "stalled server", applies: anyClient, lasts: long, begin: delayPackets},
+	{name: "stalled server", applies: anyClient, lasts: long, begin: delayPackets, lateDials: testenv.Size(0, 1)},
 	{name: "late packet", applies: anyClient, lasts: 2 * time.Second, begin: delayOpenConnections},
 	// rueidis fails all requests of a connection if one reaches its deadline, also without idem.
 	{name: "callers leave a late packet", applies: withPool, lasts: 2 * time.Second, begin: delayOpenConnections, leavers: 1},
@@ -155,9 +158,10 @@ func (tr trouble) run(t *testing.T, c client, callsOf func(*testing.T, *program)
 	end()
 	callers.Wait()
 
-	if count := p.relay.count(); onSQL(c) && (count.closed > tr.leavers || count.most > poolSize+1+tr.leavers) {
+	maxOpen := poolSize + 1 + tr.lateDials + tr.leavers
+	if count := p.relay.count(); onSQL(c) && (count.closed > tr.leavers || count.most > maxOpen) {
 		t.Errorf("%d connections of the pool were closed, and up to %d were open; want at most %d and %d",
-			count.closed, count.most, tr.leavers, poolSize+1+tr.leavers)
+			count.closed, count.most, tr.leavers, maxOpen)
 	}
 }
 
