@@ -18,7 +18,10 @@ func cutPart(joined string) (part, rest string) {
 	return rest[:length], rest[length+1:]
 }
 
-var wasScopedByCustomer = idem.WithFormerKey(func(key string, _ []string) (string, []string) {
+var wasScopedByCustomer = idem.WithFormerKey(func(key string, scopes []string) (string, []string) {
+	if !strings.Contains(key, ":") {
+		return key, scopes // Wrap tries a resumable function's mapping on a placeholder
+	}
 	customer, rest := cutPart(key)
 	id, _ := cutPart(rest)
 	return id, []string{customer}
@@ -29,6 +32,9 @@ func TestScopeCanMoveIntoTheKey(t *testing.T) {
 	old := executing(idem.WithScope("acme"))
 	expect(t, "harm if the mapping only drops the name", harmOf(t, old, wrapping("pay", tenantAndOrder, formerScopes())), everyOrderRunsAgain)
 	expect(t, "harm if it splits the key", harmOf(t, old, wrapping("pay", tenantAndOrder, wasScopedByCustomer)), harm{})
+
+	resumable := wrapping("pay", tenantAndOrder, wasScopedByCustomer, idem.Resumable())
+	expect(t, "harm if the function also becomes resumable", harmOf(t, old, resumable), harm{})
 }
 
 func TestAnyJoinedKeyCanBeSplit(t *testing.T) {
