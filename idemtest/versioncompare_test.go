@@ -106,7 +106,14 @@ func refactors() map[string]refactor {
 		"principal": {
 			old:      serving("/pay", "ann"),
 			broken:   serving("/pay", "user:ann"),
+			safe:     servingWith([]idem.OperationOption{wasKey("k-1", "POST /pay", "ann")}, "/pay", "user:ann"),
 			findings: says("user:ann"),
+		},
+		"tenant in the key": {
+			old:      requesting(500),
+			broken:   requestingWithKey(idem.JoinKey("ann", "order-7"), 500),
+			safe:     requestingWithKey(idem.JoinKey("ann", "order-7"), 500, wasKey("order-7")),
+			findings: says("charge happened 2 times", "WithFormerKey"),
 		},
 		"HTTP fingerprint": {
 			old:      serving("/pay", "ann"),
@@ -152,6 +159,25 @@ func refactors() map[string]refactor {
 			old:      edited(bill{500, 1}, asJSON),
 			broken:   edited(struct{ Total, Fee int }{500, 1}, asJSON),
 			findings: says("was: field receipt.Cents"),
+		},
+		"result field renamed under NewOperation": {
+			old:      editedLeniently(bill{500, 1}),
+			broken:   editedLeniently(struct{ Total, Fee int }{500, 1}),
+			findings: says("was: field receipt.Cents", "Keep the old field"),
+			safe: editedLeniently(struct {
+				Total int `msgpack:"Cents"`
+				Fee   int
+			}{500, 1}),
+		},
+		"result field removed beside an omitted one": {
+			old: edited(struct {
+				Fee  int
+				Note string `msgpack:",omitempty"`
+			}{Fee: 1}),
+			broken: edited(struct {
+				Note string `msgpack:",omitempty"`
+			}{}),
+			findings: says("Keep the old field"),
 		},
 		"result field garbled": {
 			old:      edited(struct{ ID [2]byte }{[2]byte{1, 2}}),
@@ -273,6 +299,11 @@ func refactors() map[string]refactor {
 			broken:   committing(inJob("a", billWithoutFee{500}, mail)),
 			findings: says("was: field bill.Fee", "Keep the old field"),
 		},
+		"resumable input field removed": {
+			old:      resuming(bill{500, 1}),
+			broken:   resuming(billWithoutFee{500}),
+			findings: says("was: field input.Fee", "Keep the old field"),
+		},
 		"equal paths with the newest first": {
 			old:      serving("/pay", "ann"),
 			broken:   serving("/v2/pay", "ann", idemhttp.WithEqualPaths("/v2/pay", "/pay")),
@@ -282,6 +313,20 @@ func refactors() map[string]refactor {
 			old:      serving("/hooks", "bank", asWebhook),
 			broken:   serving("/events", "bank", asWebhook),
 			findings: says("charge happened 2 times"),
+		},
+		"webhook principal": {
+			old:      serving("/hooks", "bank", asWebhook),
+			broken:   serving("/hooks", "provider", asWebhook),
+			findings: says("charge happened 2 times"),
+		},
+		"refund added": {
+			old:  neverRefunding,
+			safe: refunding("sold out", MayRemain()),
+			opts: []Option{WantFailure()},
+		},
+		"provider key added": {
+			old:  running(mailingWithoutAKey),
+			safe: running(effectFor("mail", "mail", MayRepeat())),
 		},
 		"Execute becomes Wrap": {
 			old:      executing(charging),

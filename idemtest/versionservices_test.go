@@ -162,17 +162,49 @@ func edited[T any](result T, opts ...idem.OperationOption) version {
 	return returning(result, append(opts, idem.WithTypeName[T]("receipt"))...)
 }
 
+// editedLeniently is [edited] on an operation from idem.NewOperation, which replays a renamed field as zero instead of failing.
+func editedLeniently[T any](result T) version {
+	return func(p *Process) Call {
+		op, err := idem.NewOperation("payments", p.Store(), idem.AtLeastOnce,
+			idem.WithTypeName[T]("receipt"), idem.WithLogger(slog.New(slog.DiscardHandler)))
+		p.Must(err)
+		return Func(func(ctx context.Context) (T, error) {
+			return idem.Execute(ctx, "order-7", func(context.Context) (T, error) { return result, nil }, idem.On(op))
+		})
+	}
+}
+
+// resuming is a saga whose input is stored under the same name for each In.
+func resuming[In any](in In) version {
+	return func(p *Process) Call {
+		op := quietOperation(p, "payments", idem.AtLeastOnce, idem.WithTypeName[In]("input"))
+		p.Resume(op)
+		fn := inStep("charge", charging)(p)
+		pay, err := idem.Wrap(op, "pay", fixedKey[In]("order-7"), func(ctx context.Context, _ In) (string, error) { return fn(ctx) }, idem.Resumable())
+		p.Must(err)
+		return Func(func(ctx context.Context) (string, error) { return pay(ctx, in) })
+	}
+}
+
 func requesting(request any, opts ...idem.ExecuteOption) version {
+	return requestingWithKey("order-7", request, opts...)
+}
+
+func requestingWithKey(key string, request any, opts ...idem.ExecuteOption) version {
 	return func(p *Process) Call {
 		opts := append([]idem.ExecuteOption{idem.On(quietOperation(p, "payments", idem.AtLeastOnce)), idem.WithFingerprint(request)}, opts...)
 		fn := inStep("charge", charging)(p)
-		return Func(func(ctx context.Context) (string, error) { return idem.Execute(ctx, "order-7", fn, opts...) })
+		return Func(func(ctx context.Context) (string, error) { return idem.Execute(ctx, key, fn, opts...) })
 	}
 }
 
 func serving(path, principal string, opts ...idemhttp.Option) version {
+	return servingWith(nil, path, principal, opts...)
+}
+
+func servingWith(opOpts []idem.OperationOption, path, principal string, opts ...idemhttp.Option) version {
 	return func(p *Process) Call {
-		protect, err := idemhttp.New(quietOperation(p, "payments", idem.AtLeastOnce), append([]idemhttp.Option{
+		protect, err := idemhttp.New(quietOperation(p, "payments", idem.AtLeastOnce, opOpts...), append([]idemhttp.Option{
 			idemhttp.WithLogger(slog.New(slog.DiscardHandler)), idemhttp.WithPrincipal(func(*http.Request) (string, error) { return principal, nil }),
 		}, opts...)...)
 		p.Must(err)
@@ -229,9 +261,9 @@ type soldOutError struct{ Item string }
 func (soldOutError) Error() string { return "sold out" }
 
 // refunding is a saga that recognizes a stored failure by the name that it's registered under.
-func refunding(errorName string) version {
+func refunding(errorName string, chargeOpts ...EffectOption) version {
 	return func(p *Process) Call {
-		charge := inStep("charge", charging)(p)
+		charge := inStep("charge", effectFor("charge", "charge", chargeOpts...))(p)
 		refund := inStep("refund", effectFor("refund", "refund", Undoes("charge")))(p)
 		return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
 			if _, err := charge(ctx); err != nil {
@@ -244,6 +276,22 @@ func refunding(errorName string) version {
 			return "", err
 		}, idem.Replayable[soldOutError](errorName))
 	}
+}
+
+// neverRefunding is [refunding] before anyone wrote its refund.
+func neverRefunding(p *Process) Call {
+	charge := inStep("charge", effectFor("charge", "charge", MayRemain()))(p)
+	return execute(p, idem.AtLeastOnce, func(ctx context.Context) (string, error) {
+		if _, err := charge(ctx); err != nil {
+			return "", err
+		}
+		return idem.Step(ctx, "reserve", func(context.Context) (string, error) { return "", soldOutError{"hat"} })
+	}, idem.Replayable[soldOutError]("sold out"))
+}
+
+func mailingWithoutAKey(p *Process) func(context.Context) (string, error) {
+	e := p.Effect("mail", MayRepeat())
+	return func(ctx context.Context) (string, error) { return e.Do(ctx, "") }
 }
 
 func encrypting(b body, secret string) version {
