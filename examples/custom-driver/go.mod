@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231064304-49ba3f8426ea
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261231064304-49ba3f8426ea
+	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261231082129-86a505e56607
 	go.etcd.io/bbolt v1.5.0
 )
 

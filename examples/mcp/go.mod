@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231064304-49ba3f8426ea
-	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231064304-49ba3f8426ea
+	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
+	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231082129-86a505e56607
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.62.0

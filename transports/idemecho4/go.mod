@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho4
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231064304-49ba3f8426ea
+	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
 	github.com/labstack/echo/v4 v4.12.0
 )
 

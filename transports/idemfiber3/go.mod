@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20261231064304-49ba3f8426ea
+	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
 	github.com/valyala/fasthttp v1.69.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231064304-49ba3f8426ea
+	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
 	github.com/redis/rueidis v1.0.59
 )
 
