@@ -7,15 +7,15 @@ require (
 	github.com/aws/aws-sdk-go-v2 v1.48.0
 	github.com/aws/aws-sdk-go-v2/service/dynamodb v1.74.1
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/codec/zstd v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/idemotel v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemnats v0.0.0-20261231082129-86a505e56607
+	github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/codec/zstd v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/conformance/histories v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/idemotel v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemconnect v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemgrpc v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemhttp/client v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemnats v0.0.0-20261231111357-86c3cea5a11c
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
@@ -86,12 +86,12 @@ require (
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/google/jsonschema-go v0.4.3 // indirect
-	github.com/idem-go/idem/drivers/dynamodb v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/drivers/mongo v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemgin v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemlambda v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261231082129-86a505e56607 // indirect
+	github.com/idem-go/idem/drivers/dynamodb v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/drivers/mongo v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemgin v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemlambda v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20261231111357-86c3cea5a11c // indirect
 	github.com/jackc/pgpassfile v1.0.0 // indirect
 	github.com/jackc/pgservicefile v0.0.0-20240606120523-5a60cdf6a761 // indirect
 	github.com/jackc/puddle/v2 v2.2.3 // indirect

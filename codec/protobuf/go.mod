@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
+require github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
 
 require google.golang.org/protobuf v1.33.0
 

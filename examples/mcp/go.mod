@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/mcp
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231082129-86a505e56607
-	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231082129-86a505e56607
+	github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem/transports/idemmcp v0.0.0-20261231111357-86c3cea5a11c
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.62.0
