@@ -215,7 +215,7 @@ var Answers = []Row{
 		Headers: []string{"Idempotency-Key", "Retry-After: 1"}, only: []idem.Guarantee{idem.AtLeastOnce},
 		do: func(t *testing.T, s Setup) Answer {
 			t.Helper()
-			v := s.with(idem.WithMaxLease(time.Second), idem.WithLeaseTTL(time.Second)).pay(t)
+			v := s.serveWithShortLease(t)
 			v.Handler = func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 			return v.Send(Request{Key: "k"})
 		},

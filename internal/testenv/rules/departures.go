@@ -125,7 +125,7 @@ var departures = map[string]func(t *testing.T, s Setup){
 			return // there is no lease
 		}
 		for _, flush := range []bool{false, true} {
-			v := s.with(idem.WithMaxLease(time.Second), idem.WithLeaseTTL(time.Second)).Serve(t)
+			v := s.serveWithShortLease(t)
 			s.wantSecondRun(t, v, fmt.Sprint("flush ", flush), func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.WriteString(w, "a part")
 				if flush {

@@ -1,0 +1,43 @@
+package rules
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+)
+
+// serveWithShortLease starts a server whose handlers lose their lease after a second.
+//
+// On a busy machine, such a lease can expire before the handler starts, and idem then asks the client to retry.
+// The service's client does, so that a rule sees the response that it's meant to check.
+func (s Setup) serveWithShortLease(t *testing.T) *Service {
+	t.Helper()
+	service := s.with(idem.WithMaxLease(time.Second), idem.WithLeaseTTL(time.Second)).Serve(t)
+	service.Client.Transport = retryUnstarted{service: service, next: service.Client.Transport}
+	return service
+}
+
+// retryUnstarted resends a request if its handler didn't run and the response has a Retry-After header.
+type retryUnstarted struct {
+	service *Service
+	next    http.RoundTripper
+}
+
+func (r retryUnstarted) RoundTrip(request *http.Request) (*http.Response, error) {
+	runsBefore := r.service.Runs.Load()
+	for retriesLeft := 60; ; retriesLeft-- {
+		response, err := r.next.RoundTrip(request)
+		if err != nil || r.service.Runs.Load() > runsBefore || response.Header.Get("Retry-After") == "" || retriesLeft == 0 {
+			return response, err
+		}
+		_ = response.Body.Close()
+		time.Sleep(time.Second)
+
+		request = request.Clone(request.Context())
+		if request.Body, err = request.GetBody(); err != nil {
+			return nil, err
+		}
+	}
+}
