@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"regexp"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -23,13 +24,18 @@ import (
 // The SQL stores have WithPassiveHooks. Without it, a leased claim waits in the server for a transaction of its own process,
 // and loses that time from its lease; see docs/reference/sql.md. The random programs run with the option and without it.
 
+// conformancePoolSize keeps the suite below the 400 connections that PostgreSQL allows all packages together.
+// The nine contention cases run at once, with four pools each.
+const conformancePoolSize = 6
+
 // opener opens a store on a table, or with a prefix.
 type opener func(tb testing.TB, dsn, table string) driver.Driver
 
 func TestConformanceWithOtelpgx(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines
 	conformSQL(t, production.Postgres(t), func(tb testing.TB, dsn, table string) driver.Driver {
 		tb.Helper()
-		store, err := idempgx.Open(tb.Context(), production.PgxPool(tb, dsn+"&pool_max_conns=20"), idemsql.WithTable(table), idemsql.WithPassiveHooks())
+		pool := production.PgxPool(tb, dsn+"&pool_max_conns="+strconv.Itoa(conformancePoolSize))
+		store, err := idempgx.Open(tb.Context(), pool, idemsql.WithTable(table), idemsql.WithPassiveHooks())
 		testenv.Must(tb, err)
 		tb.Cleanup(func() { _ = store.Close() })
 		return store
@@ -63,7 +69,7 @@ func TestConformanceWithRedisotel(t *testing.T) { //nolint:paralleltest // see T
 func withOtelsql(d *production.Database) opener {
 	return func(tb testing.TB, dsn, table string) driver.Driver {
 		tb.Helper()
-		store, err := idemsql.Open(tb.Context(), d.Open(tb, dsn, 20), idemsql.WithTable(table), idemsql.WithPassiveHooks())
+		store, err := idemsql.Open(tb.Context(), d.Open(tb, dsn, conformancePoolSize), idemsql.WithTable(table), idemsql.WithPassiveHooks())
 		testenv.Must(tb, err)
 		return store
 	}
