@@ -15,21 +15,23 @@ import (
 func (s Setup) serveWithShortLease(t *testing.T) *Service {
 	t.Helper()
 	service := s.with(idem.WithMaxLease(time.Second), idem.WithLeaseTTL(time.Second)).Serve(t)
-	service.Client.Transport = retryUnstarted{service: service, next: service.Client.Transport}
+	service.Client.Transport = retryUnavailable{service: service, next: service.Client.Transport}
 	return service
 }
 
-// retryUnstarted resends a request if its handler didn't run and the response has a Retry-After header.
-type retryUnstarted struct {
+// retryUnavailable resends a request after a 503, unless that came from the handler's first run, which is meant to
+// lose its lease. It doesn't retry a 409, because that would hide a key that was never released.
+type retryUnavailable struct {
 	service *Service
 	next    http.RoundTripper
 }
 
-func (r retryUnstarted) RoundTrip(request *http.Request) (*http.Response, error) {
+func (r retryUnavailable) RoundTrip(request *http.Request) (*http.Response, error) {
 	runsBefore := r.service.Runs.Load()
 	for retriesLeft := 60; ; retriesLeft-- {
 		response, err := r.next.RoundTrip(request)
-		if err != nil || r.service.Runs.Load() > runsBefore || response.Header.Get("Retry-After") == "" || retriesLeft == 0 {
+		wasFirstRun := runsBefore == 0 && r.service.Runs.Load() > 0
+		if err != nil || wasFirstRun || response.StatusCode != http.StatusServiceUnavailable || retriesLeft == 0 {
 			return response, err
 		}
 		_ = response.Body.Close()
