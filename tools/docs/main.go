@@ -1,7 +1,7 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
 // lists, Go code, and spelling. It also checks that the guides and the examples use idem.New and test
 // whether they have a transaction, and that each guide which another file names exists.
-// `make lint-docs` runs it. With -write it writes llms.txt, as `make llms` does.
+// `make lint-docs` runs it.
 package main
 
 import (
@@ -29,25 +29,17 @@ import (
 
 func main() {
 	log.SetFlags(0)
-	write := flag.Bool("write", false, "write llms.txt")
 	flag.Parse()
-	if err := run(flag.Arg(0), *write); err != nil {
+	if err := run(flag.Arg(0)); err != nil {
 		log.Fatal(err)
 	}
 }
 
-// run checks the documentation of the repository in root, or writes llms.txt.
-func run(root string, write bool) error {
+// run checks the documentation of the repository in root.
+func run(root string) error {
 	docs, err := read(root)
 	if err != nil {
 		return err
-	}
-	reference, err := llms(docs)
-	if err != nil {
-		return err
-	}
-	if write {
-		return os.WriteFile(llmsFile, reference, 0o600)
 	}
 	problems, err := compile(docs)
 	if err != nil {
@@ -63,9 +55,6 @@ func run(root string, write bool) error {
 		return err
 	}
 	problems = append(problems, missing...)
-	if old, err := os.ReadFile(llmsFile); err != nil || !bytes.Equal(old, reference) {
-		problems = append(problems, llmsFile+" is not up to date: run make llms")
-	}
 	for _, path := range slices.Sorted(maps.Keys(docs)) {
 		problems = append(problems, docs[path].check(path, docs)...)
 	}

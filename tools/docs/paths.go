@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// guides is the URL under which the repository's files are published.
+const guides = "https://github.com/idem-go/idem/blob/main/"
+
 // guidePath matches the path of a guide, with or without a heading. The path may be relative, or the end of a URL of this
 // repository. It does not match the documentation of other projects.
 var guidePath = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|` + regexp.QuoteMeta(guides) + `)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
