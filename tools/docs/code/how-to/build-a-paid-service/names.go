@@ -1,3 +1,0 @@
-//go:build snippets
-
-package guide

@@ -1,5 +1,0 @@
-//go:build snippets
-
-package guide
-
-import _ "github.com/jackc/pgx/v5/stdlib"

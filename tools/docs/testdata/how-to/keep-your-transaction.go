@@ -1,0 +1,22 @@
+package guide
+
+import (
+	"context"
+	"database/sql"
+	"net/http"
+
+	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+var (
+	ctx          context.Context
+	db           *sql.DB
+	mux          *http.ServeMux
+	pay          http.HandlerFunc
+	authenticate func(http.Handler) http.Handler
+	customerOf   func(*http.Request) (string, error)
+	payments     *idem.Operation
+	rebuild      func(http.ResponseWriter, *http.Request, idemhttp.Problem)
+)

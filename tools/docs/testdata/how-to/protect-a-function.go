@@ -1,0 +1,32 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+)
+
+type Order struct {
+	Customer, ID, To string
+	Cents            int
+}
+
+var (
+	ctx         context.Context
+	payments    *idem.Operation
+	store       driver.Driver
+	order       Order
+	charge      func(context.Context) (string, error)
+	chargeOrder func(context.Context, Order) (string, error)
+	orders      *idem.Operation
+	orderNumber string
+	customer    string
+	voucher     string
+	redeem      func(context.Context) (string, error)
+	customers   []string
+	zone        *time.Location
+	bill        func(customer string) func(context.Context) error
+)

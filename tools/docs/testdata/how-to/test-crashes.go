@@ -1,0 +1,28 @@
+package guide
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/idemtest"
+)
+
+type service struct {
+	db    *sql.DB
+	store *idemsql.Store
+}
+
+func (service) pay(http.ResponseWriter, *http.Request) {}
+
+var (
+	openTestDatabase func(*testing.T) (*sql.DB, *idemsql.Store)
+	routes           func(driver.Driver, http.HandlerFunc) (http.Handler, error)
+	newRequest       func(ctx context.Context, customer, key string, amount int) *http.Request
+)

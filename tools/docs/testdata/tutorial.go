@@ -1,0 +1,3 @@
+package guide
+
+import _ "github.com/jackc/pgx/v5/stdlib"
