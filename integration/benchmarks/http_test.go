@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -67,4 +69,54 @@ func order(ctx context.Context, h http.Handler, key string) error {
 		return fmt.Errorf("got the status %d with %q, want 201 with %q", w.Code, w.Body, orderResponse)
 	}
 	return nil
+}
+
+// BenchmarkHandler calls the middleware without a network connection. To get the cost of the
+// middleware alone, subtract the results of the "bare" case.
+func BenchmarkHandler(b *testing.B) {
+	const request = `{"amount":500,"currency":"EUR","card":"tok_1"}`
+	for _, kind := range []string{"bare", "first", "replay"} {
+		b.Run(kind, func(b *testing.B) {
+			h := chargeHandler(b, kind != "bare")
+			all := make([]string, b.N)
+			for i := range all {
+				all[i] = fmt.Sprintf("%036d", i) // as long as a UUID
+				if kind != "first" {
+					all[i] = all[0]
+				}
+			}
+			b.ReportAllocs()
+			b.ResetTimer()
+			for _, key := range all {
+				r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "/", strings.NewReader(request))
+				r.Header.Set("Idempotency-Key", key)
+				r.Header.Set("Content-Type", "application/json")
+				w := httptest.NewRecorder()
+				h.ServeHTTP(w, r)
+				if w.Code != http.StatusCreated {
+					b.Fatalf("got %v, %v, want the status Created", w.Code, w.Body)
+				}
+			}
+		})
+	}
+}
+
+func chargeHandler(b *testing.B, protect bool) http.Handler {
+	b.Helper()
+	var h http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusCreated)
+		_, _ = io.WriteString(w, orderResponse)
+	})
+	if protect {
+		store, err := idemmemory.New(idemmemory.WithMaxRecords(1 << 20))
+		testenv.Must(b, err)
+		op, err := idem.New("payments", store, idem.AtLeastOnce)
+		testenv.Must(b, err)
+		middleware, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
+		testenv.Must(b, err)
+		h = middleware(h)
+	}
+	return h
 }

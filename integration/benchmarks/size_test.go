@@ -3,6 +3,7 @@ package benchmarks_test
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -130,4 +131,20 @@ func newUUID() string {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
 	return fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+// bytesPerRecord returns how many bytes a record takes on the disk, including its part of the
+// indexes.
+func (db *serverDB) bytesPerRecord(b *testing.B) float64 {
+	b.Helper()
+	size := "SELECT pg_total_relation_size('" + db.table + "')"
+	if db.DriverName() == "mysql" {
+		db.MustExec("ANALYZE TABLE " + db.table)
+		size = "SELECT data_length + index_length FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name = '" + db.table + "'"
+	}
+	var bytes, records float64
+	if err := errors.Join(db.Get(&bytes, size), db.Get(&records, "SELECT count(*) FROM "+db.table)); err != nil {
+		b.Fatal(err)
+	}
+	return bytes / records
 }

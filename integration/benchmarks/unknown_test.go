@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"os"
 	"path/filepath"
 	"runtime"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/jmoiron/sqlx"
+	"github.com/redis/rueidis"
 	"go.mongodb.org/mongo-driver/v2/event"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
@@ -202,4 +204,25 @@ func liveHeap() float64 {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	return float64(stats.HeapAlloc)
+}
+
+// multiply copies a record until the store has as many records as IDEM_BENCH_RECORDS says.
+func (r *redis) multiply(b *testing.B) {
+	b.Helper()
+	if err := r.first(b.Context()); err != nil {
+		b.Fatal(err)
+	}
+	n, _ := strconv.Atoi(os.Getenv(recordsEnv))
+	const at = 10_000
+	for have := 0; have < n; have += at {
+		commands := make(rueidis.Commands, at)
+		for i := range commands {
+			commands[i] = r.client.B().Copy().Source(r.run + "8:payments:1").Destination(r.run + "8:payments:more-" + strconv.Itoa(have+i)).Build()
+		}
+		for _, res := range r.client.DoMulti(b.Context(), commands...) {
+			if done, err := res.AsInt64(); err != nil || done != 1 {
+				b.Fatal("a record cannot be copied:", done, err)
+			}
+		}
+	}
 }
