@@ -171,7 +171,13 @@ func Interrupted(ctx context.Context, err error) bool {
 	if reflect.ValueOf(cause).Comparable() {
 		return errors.Is(err, cause)
 	}
-	return slices.ContainsFunc(flattenErrors(err), func(part error) bool {
-		return reflect.DeepEqual(part, cause) //nolint:govet // errors.Is does not find an error that contains a slice or a map
-	})
+	return slices.ContainsFunc(flattenErrors(err), func(part error) bool { return Same(cause, part) })
+}
+
+// Same compares two errors without unwrapping them. Unlike ==, it doesn't panic if they contain a slice or a map.
+func Same(a, b error) bool {
+	if reflect.ValueOf(a).Comparable() {
+		return a == b //nolint:errorlint // the very error
+	}
+	return reflect.DeepEqual(a, b) //nolint:govet // as above
 }
