@@ -16,8 +16,8 @@ import (
 
 // play runs the program, and returns a description of the rule that it broke, or "". The WaitGroup tracks
 // goroutines that keep running after their process has died.
-func (p program) play(ctx context.Context, s *store, seed uint64, id string, left *sync.WaitGroup) (violation string, err error) {
-	w, err := newWorld(s, p, seed, id)
+func (p program) play(ctx context.Context, s *store, seed uint64, id string, lease time.Duration, left *sync.WaitGroup) (violation string, err error) {
+	w, err := newWorld(s, p, seed, id, lease)
 	if err != nil {
 		return "", err
 	}
@@ -70,7 +70,7 @@ func (w *world) act(ctx context.Context, a action, left *sync.WaitGroup) {
 			o := w.settings[a.operation]
 			_ = p.operations[a.operation].Forget(ctx, o.keyIn(p, s), o.keyOptions()...)
 		case pause:
-			time.Sleep(lease + soon)
+			time.Sleep(w.lease + soon)
 		}
 	})
 	select {
@@ -352,6 +352,6 @@ func (f frame) outlive(ctx context.Context, s subject) {
 	defer f.process.deaf.Add(-1)
 	select {
 	case <-ctx.Done():
-	case <-time.After(2*lease + 2*patience):
+	case <-time.After(2*f.lease + 2*f.patience()):
 	}
 }

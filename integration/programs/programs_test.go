@@ -171,7 +171,8 @@ func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) 
 	t.Helper()
 	for try := range repeats {
 		began := time.Now()
-		violation = s.runOnce(t, p, seed, left)
+		// A machine that was too slow for one lease usually stays that way. All of a program's waits grow with its lease.
+		violation = s.runOnce(t, p, seed, time.Duration(try+1)*lease, left)
 		outOfTime := try == 0 && time.Since(began) >= programTime
 		if violation == "" || isSafetyViolation(violation) || !outOfTime && !s.stalledSince(began) {
 			return violation
@@ -185,12 +186,12 @@ func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) 
 }
 
 // runOnce runs a program, with new names for its keys.
-func (s *store) runOnce(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
+func (s *store) runOnce(t *testing.T, p program, seed uint64, lease time.Duration, left *sync.WaitGroup) (violation string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), programTime)
 	defer cancel()
 	id := fmt.Sprintf("p%d-%x", programs.Add(1), rand.Uint32())
-	violation, err := p.play(ctx, s, seed, id, left)
+	violation, err := p.play(ctx, s, seed, id, lease, left)
 	if err != nil {
 		return strings.TrimSpace(violation + "\nthe program cannot run: " + err.Error())
 	}
