@@ -273,14 +273,27 @@ func TestRequestReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T)
 			return err
 		},
 	} {
-		client, p := through(t, standalone(t))
+		options := standalone(t)
+		// With several connections, the request could pick an unopened one, and rueidis's handshake ignores cancellation.
+		options.PipelineMultiplex = -1
+		// Only the context may end the request, or a timeout would let the test pass.
+		options.ConnWriteTimeout, options.Dialer.Timeout = time.Hour, time.Hour
+		client, p := through(t, options)
 		s := setupOn(t, client)
 		s.mustClaim(claimOf("before"), driver.DecisionClaimed)
 		ctx, cancel := context.WithCancel(t.Context())
 		p.mute()
 		p.on(func([]string) action { cancel(); return action{} })
-		if err := request(ctx, s.Store); !errors.Is(err, context.Canceled) { // would hang if the request ignored its context
-			t.Errorf("%s returned %v, want context.Canceled", name, err)
+
+		returned := make(chan error, 1)
+		go func() { returned <- request(ctx, s.Store) }()
+		select {
+		case err := <-returned:
+			if !errors.Is(err, context.Canceled) {
+				t.Errorf("%s returned %v, want context.Canceled", name, err)
+			}
+		case <-time.After(time.Minute):
+			t.Errorf("%s is still waiting for the server, want it to return when its context is canceled", name)
 		}
 		cancel()
 		p.cut() // otherwise Close of the client would wait for the server
