@@ -53,8 +53,8 @@ func TestGuaranteesHoldWhenTheConnectionOfABatchBreaks(t *testing.T) {
 // everywhereInBatches is like everywhere, with several calls at once.
 func (c *cutting) everywhereInBatches(t *testing.T, b *bundle, proxy *faults.Proxy, d faults.Direction, f faults.Fault) {
 	t.Helper()
-	op := c.operation(t, b)
-	direct := c.operation(t, c.shared)
+	op := c.operation(t, b, cutCallLease)
+	direct := c.operation(t, c.shared, nextCallLease)
 	for n := 1; ; n++ {
 		proxy.Handle(nil)
 		_ = b.db.PingContext(t.Context()) // the last round may have cut the connection after its last message

@@ -60,8 +60,8 @@ type cutting struct {
 func (c *cutting) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
 	t.Helper()
 	b, p := c.through(t, c.shared)
-	op := c.operation(t, b)
-	direct := c.operation(t, c.shared)
+	op := c.operation(t, b, cutCallLease)
+	direct := c.operation(t, c.shared, nextCallLease)
 	for n := 1; ; n++ {
 		warm := fmt.Sprintf("warm-%d-%d-%d", d, f, n)
 		p.Handle(nil)
@@ -88,11 +88,18 @@ func (c *cutting) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
 	}
 }
 
-func (c *cutting) operation(t *testing.T, b *bundle) *idem.Operation {
+const (
+	// cutCallLease is short, because the next call may have to wait for it to expire.
+	cutCallLease = 5 * time.Second
+	// nextCallLease outlasts any stall, because that call meets no fault and has to succeed.
+	nextCallLease = 10 * time.Minute
+)
+
+func (c *cutting) operation(t *testing.T, b *bundle, lease time.Duration) *idem.Operation {
 	t.Helper()
 	var opts []idem.OperationOption
 	if c.guarantee != idem.ExactlyOnce {
-		opts = append(opts, idem.WithLeaseTTL(5*time.Second))
+		opts = append(opts, idem.WithLeaseTTL(lease))
 	}
 	return stores.Operation(t, "cuts", b.Store, c.guarantee, opts...)
 }
@@ -135,7 +142,7 @@ func (c *cutting) check(t *testing.T, direct *idem.Operation, key, value string,
 		c.guarantee == idem.ExactlyOnce {
 		t.Errorf("%s: the call returned %v, and there are %d effects", key, err, before)
 	}
-	again, err := idem.Execute(t.Context(), key, c.effect(c.shared, key), idem.On(direct), idem.WithWait(10*time.Second))
+	again, err := idem.Execute(t.Context(), key, c.effect(c.shared, key), idem.On(direct), idem.WithWait(time.Minute))
 	effects := c.shared.count(key)
 	switch {
 	case c.guarantee == idem.AtMostOnce && !succeeded && errors.Is(err, idem.ErrOutcomeUnknown):

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,39 +20,41 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 	a := setup(t)
 	b := setupAt(t, a.path) // half of the writers use another store, as another process would do
 	done := a.mustTransact(claimOf("before"))
-	var wg sync.WaitGroup
-	for w := range writers {
-		s := []*bundle{a, b}[w%2]
-		wg.Go(func() {
-			for i := range calls {
-				id := fmt.Sprintf("%d-%d", w, i)
-				if _, err := s.transact(t.Context(), claimOf(id), effect(id)); err != nil {
-					t.Errorf("call %s: %v", id, err)
-					return
-				}
-			}
-		})
+
+	// Each writer holds the lock until a replay returns, so a replay that waited for the lock would fail.
+	writeAndReplay := func(ctx context.Context, id string) error {
+		if err := effect(id)(ctx); err != nil {
+			return err
+		}
+		res, err := a.Claim(t.Context(), claimOf("before"))
+		if err == nil && (res.Decision != driver.DecisionCompleted || string(res.Outcome) != done) {
+			t.Errorf("got %v with the outcome %q, want a replay of %q", res.Decision, res.Outcome, done)
+		}
+		return err
 	}
-	var reads atomic.Int64
-	stop := make(chan struct{})
-	go func() { wg.Wait(); close(stop) }()
-	for reading := true; reading; {
-		select {
-		case <-stop:
-			reading = false
-		default:
-			if res := a.mustClaim(claimOf("before"), driver.DecisionCompleted); string(res.Outcome) != done {
-				t.Errorf("the replay is %q", res.Outcome)
-			}
-			reads.Add(1)
+
+	// SQLite's lock isn't fair. Without rounds, one store could keep it until the other's writers time out.
+	for round := range calls {
+		var wg sync.WaitGroup
+		for w := range writers {
+			s, id := []*bundle{a, b}[w%2], fmt.Sprintf("%d-%d", w, round)
+			wg.Go(func() {
+				if _, err := s.transact(t.Context(), claimOf(id), func(ctx context.Context) error { return writeAndReplay(ctx, id) }); err != nil {
+					t.Errorf("call %s: %v", id, err)
+				}
+			})
+		}
+		wg.Wait()
+		if t.Failed() {
+			return
 		}
 	}
+
 	var n int
 	testenv.Must(t, a.db.Get(&n, "SELECT count(DISTINCT id) FROM effects"))
 	if n != writers*calls || a.rows() != writers*calls+1 {
 		t.Errorf("%d effects and %d records after %d calls", n, a.rows(), writers*calls)
 	}
-	t.Logf("%d replays while the writers ran", reads.Load())
 }
 
 func (b *bundle) mustTransact(p driver.ClaimParams) string {
