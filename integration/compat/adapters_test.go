@@ -22,11 +22,11 @@ var mainModuleOnly = &version{commit: "main_module_only", otherModulesFrom: last
 
 func TestModulesOfTheLastReleaseCompileWithTheMainModule(t *testing.T) {
 	t.Parallel()
-	args := []string{"build", "-buildvcs=false", "-overlay", overlayOfOtherModules(t, lastRelease)}
+	args := []string{"-overlay", overlayOfOtherModules(t, lastRelease)}
 	for _, dir := range otherModules(filesAt(t, lastRelease)) {
 		args = append(args, "./"+dir+"/...")
 	}
-	run(t, checkout.source(t), "go", args...)
+	mainModuleOnly.goBuild(t, args...)
 }
 
 // Besides the drivers, the scenarios cover the gateway, the codecs, and the adapters for gRPC, Connect, MCP, Watermill, River,

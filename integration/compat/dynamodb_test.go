@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,8 +26,25 @@ var timeAttributes = map[string]time.Duration{
 	"resume_at": time.Microsecond, "due_at": time.Microsecond, "ttl": time.Second,
 }
 
+var (
+	emulator     sync.Mutex
+	emulatorUser atomic.Pointer[testing.T] // may need a second place
+)
+
+// reserveEmulator keeps other tests off the emulator until t ends. It serves one request at a time, so with several tests,
+// requests time out, and their retries pile up in the proxy until that runs out of file descriptors.
+func reserveEmulator(t *testing.T) {
+	t.Helper()
+	if emulatorUser.Load() != t {
+		emulator.Lock()
+		emulatorUser.Store(t)
+		t.Cleanup(emulator.Unlock)
+	}
+}
+
 func newDynamoPlace(t *testing.T) allstores.Place {
 	t.Helper()
+	reserveEmulator(t)
 	proxy := dynamo.NewProxy(t)
 	proxies.Store(proxy.URL, proxy)
 	return allstores.Place{Driver: dynamoDriver, DSN: proxy.URL, Table: proxy.CreateTable(t)}

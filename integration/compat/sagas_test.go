@@ -4,8 +4,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 // A step's stored failure identifies the errors that it wrapped by a hash of their messages, so rewording an exported error can
@@ -13,16 +11,15 @@ import (
 func TestUnfinishedSagasTakeTheSamePathAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	release := baseline("b1f3d32b")
-	program, err := filepath.Abs("testdata/storedfailures/main.go")
-	testenv.Must(t, err)
+	const file = "testdata/storedfailures/main.go"
 
 	pathsWhenFinishedBy := func(v *version) []string {
 		database := filepath.Join(t.TempDir(), "idem.db")
-		interrupted := run(t, release.source(t), "go", "run", "-buildvcs=false", program, "interrupt", database)
+		interrupted := run(t, ".", release.standaloneProgram(t, file), "interrupt", database)
 		if want := "ran [pay fallback], finished: false\n"; strings.Count(interrupted, want) != strings.Count(interrupted, "\n") {
 			t.Fatalf("the release printed\n%s\nwant every line to end in %q", interrupted, want)
 		}
-		return strings.Split(run(t, v.source(t), "go", "run", "-buildvcs=false", program, "finish", database), "\n")
+		return strings.Split(run(t, ".", v.standaloneProgram(t, file), "finish", database), "\n")
 	}
 	want, got := pathsWhenFinishedBy(release), pathsWhenFinishedBy(checkout)
 

@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -25,11 +24,9 @@ var endOfSharing = regexp.MustCompile(`\A.* INFO idem: a hook of the store's cli
 func printsTheSame(t *testing.T, file string, origin *version, want string) {
 	t.Helper()
 	url := testenv.Backend(t, testenv.Postgres)
-	program, err := filepath.Abs(file)
-	testenv.Must(t, err)
 
 	for name, v := range map[string]*version{origin.commit: origin, "checkout": checkout} {
-		printed := run(t, v.source(t), "go", "run", "-buildvcs=false", program, url, testenv.UniqueName())
+		printed := run(t, ".", v.standaloneProgram(t, file), url, testenv.UniqueName())
 		if got := endOfSharing.ReplaceAllString(printed, ""); got != want {
 			t.Errorf("built with %s, the program printed %q, want %q", name, got, want)
 		}

@@ -12,7 +12,7 @@ import (
 
 // toolchains are the versions of Go on either side of the change that made json.RawMessage an alias. The go command downloads
 // the ones that are missing.
-var toolchains = []string{"go1.26.8", "go1.27.3"}
+var toolchains = []string{"go1.26.8", "go1.27.5"}
 
 func TestRawJSONOfAReleaseIsReadWithEveryToolchain(t *testing.T) {
 	t.Parallel()
@@ -28,7 +28,8 @@ job: {"id":"ch_1"}
 		programs := map[string]string{}
 		for _, toolchain := range toolchains {
 			programs[toolchain] = v.folder(t, "rawjson-"+toolchain)
-			run(t, v.source(t), "env", "GOTOOLCHAIN="+toolchain, "go", "build", "-buildvcs=false", "-o", programs[toolchain], source)
+			build := append([]string{"GOTOOLCHAIN=" + toolchain, "go", "build"}, v.buildFlags()...)
+			run(t, v.source(t), "env", append(build, "-o", programs[toolchain], source)...)
 		}
 		return programs
 	}
