@@ -37,11 +37,11 @@ mongo_group_install() { # NAME PROGRAM
 # The file is replaced in one step, because another group may be starting it.
 mongo_build() { # PATH
   local new=$1.$BASHPID
-  CGO_ENABLED=0 GOOS=linux go -C "$checkout/integration" build -buildvcs=false -o "$new" ./mongocluster/serve && mv "$new" "$1"
+  go -C "$checkout/integration" build -buildvcs=false -o "$new" ./mongocluster/serve && mv "$new" "$1"
 }
 
-# The containers of the groups run the same program.
-mongo-replicas_compose() { mongo_build "$checkout/bin/mongocluster"; }
+# The containers of the groups run the same program. Only they need a static build, which compiles its libraries again.
+mongo-replicas_compose() { CGO_ENABLED=0 GOOS=linux mongo_build "$checkout/bin/mongocluster"; }
 mongo-sharded_compose() { mongo-replicas_compose; }
 
 mongo_init() { "${as_user[@]}" mkdir "$1/data.new"; } # DIR
