@@ -59,6 +59,11 @@ func refactors() map[string]refactor {
 			safe:     shop{key: "7", option: wasKey("order-7", "pay")}.build,
 			findings: says("charge happened 2 times"),
 		},
+		"key lowercased": {
+			old:      shop{key: "Order-7"}.build,
+			broken:   shop{key: "order-7"}.build,
+			findings: says("charge happened 2 times", "can't derive the old key", "cutoff"),
+		},
 		"former key retired": {
 			old:  shop{name: "buy", option: wasKey("order-7", "pay")}.build,
 			safe: shop{name: "buy"}.build,
@@ -118,7 +123,7 @@ func refactors() map[string]refactor {
 		"HTTP fingerprint": {
 			old:      serving("/pay", "ann"),
 			safe:     serving("/pay", "ann", idemhttp.WithoutFingerprint()),
-			findings: says("receives 422"),
+			findings: says("receives 422", "keep the middleware's fingerprint"),
 			broken:   serving("/pay", "ann", idemhttp.WithFingerprint(func(*http.Request, []byte) ([]byte, error) { return []byte("500"), nil })),
 		},
 		"consumer": {
@@ -484,16 +489,7 @@ func TestSavedSagaDoesNotAge(t *testing.T) {
 
 func TestCallThatNeedsItsRowsStillChecksEffects(t *testing.T) {
 	t.Parallel()
-	var missing error
-	insert := inStep("insert", func(*Process) func(context.Context) (string, error) {
-		return func(context.Context) (string, error) {
-			missing = nil
-			return "", nil
-		}
-	})
-	load := func(*Process) func(context.Context) (string, error) {
-		return func(context.Context) (string, error) { return "", missing }
-	}
+	insert, load, emptyTable := ownRow()
 	a := inStep("a", charging)
 	b := inStep("b", charging)
 	asNumber := func(*Process) func(context.Context) (string, error) {
@@ -529,7 +525,7 @@ func TestCallThatNeedsItsRowsStillChecksEffects(t *testing.T) {
 			findings: []string{"another key"},
 		},
 	} {
-		r.check(t, beforeEachRun(func() { missing = errors.New("no rows") }))
+		r.check(t, emptyTable)
 	}
 }
 

@@ -54,6 +54,16 @@ func TestEveryFieldSurvivesLineEndingsAndAByteOrderMark(t *testing.T) {
 	}
 }
 
+func TestMacOSMetadataIsIgnored(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, "a.json"), []byte(everyField), 0o600))
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, "._a.json"), []byte("Mac OS X"), 0o600))
+	if versions, err := ReadDir(dir); err != nil || len(versions) != 1 {
+		t.Errorf("got %d versions and the error %v, want 1 version", len(versions), err)
+	}
+}
+
 func TestEveryByteSurvives(t *testing.T) {
 	t.Parallel()
 	want, err := decode([]byte(everyField))
