@@ -33,7 +33,8 @@ type Transactor interface {
 	// the claim is not granted, Transact does not call fn and writes nothing; [TransactResult.Claim] says why.
 	//
 	// If another transaction has claimed the key, Transact returns [DecisionInFlight] at once. It must not wait in the
-	// server for a lock on the key.
+	// server for a lock on the key. The exception is a store with [Capabilities.SingleWriter], where a duplicate in
+	// another process has to wait for the write lock. If that wait times out, Transact returns [ErrBusy].
 	//
 	// Transact rolls everything back in these cases:
 	//

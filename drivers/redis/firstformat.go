@@ -34,13 +34,15 @@ type firstFormatSearch struct {
 	cursor listCursor
 }
 
-// MayHaveFirstFormat reports whether the store may contain first-format records (see idem.WithFirstFormat).
+// MayHaveFirstFormat reports whether the store may contain first-format records (see [idem.WithFirstFormat]).
 // Until it knows, it returns true and scans about a thousand more keys on each call. It's safe for
 // concurrent use.
 //
 // The scan never finishes if the Redis user lacks the SCAN permission, so in that case, pass
-// idem.WithFirstFormat(false) to save each call a read. Do so only if the first release never used the
+// [idem.WithFirstFormat](false) to save each call a read. Do so only if the first release never used the
 // store, or its requests run again.
+//
+// [idem.WithFirstFormat]: https://pkg.go.dev/github.com/idem-go/idem#WithFirstFormat
 func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	search := &s.firstFormatSearch
 	if search.result.Load() == nil && search.mu.TryLock() {
@@ -72,7 +74,9 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 // release wrote. That's true for any such record once the store is known to have used that format.
 //
 // Until the store knows either way, it decides from r's bytes. If they're ambiguous, it returns an error,
-// and a call that doesn't fail open returns idem.ErrStore without running. It's safe for concurrent use.
+// and a call that doesn't fail open returns [idem.ErrStore] without running. It's safe for concurrent use.
+//
+// [idem.ErrStore]: https://pkg.go.dev/github.com/idem-go/idem#ErrStore
 func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
 	if known := s.firstFormatSearch.result.Load(); known != nil && *known != firstFormatSearchDenied {
 		return *known == firstFormatFound, nil

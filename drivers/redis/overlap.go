@@ -18,9 +18,12 @@ import (
 //     like a record's length and scope. In that case, the stores overlap regardless of their
 //     scopes.
 //
-// As a result, idem.NewRegistry also rejects operations with the same scope that differ only in
+// As a result, [idem.NewRegistry] also rejects operations with the same scope that differ only in
 // their numbered database or, with go-redis, their Sentinel master. To use both, leave one out of
-// the registry, select it with idem.On, and call its Verify and Drain methods yourself.
+// the registry, select it with [idem.On], and call its Verify and Drain methods yourself.
+//
+// [idem.NewRegistry]: https://pkg.go.dev/github.com/idem-go/idem#NewRegistry
+// [idem.On]: https://pkg.go.dev/github.com/idem-go/idem#On
 func (s *Store) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 	o, ok := p.Other.(*Store)
 	if !ok || !sameServer(s.client, o.client) {
