@@ -2,7 +2,6 @@ package guide
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,7 +17,7 @@ import (
 )
 
 var (
-	backend idemkv.Backend = (*Backend)(nil)
+	backend idemkv.Backend
 	ctx     context.Context
 
 	serverAddr string
@@ -35,3 +34,8 @@ func connectToEmptyStore(t testing.TB, addr string) *store
 func openPeer(testing.TB, driver.Driver) driver.Driver
 func writeEffect(ctx context.Context, id string) error
 func countEffects(ctx context.Context, id string) (int, error)
+
+type mapBackend struct {
+	idemkv.Backend
+	values map[string]string
+}
