@@ -1,7 +1,7 @@
 // Command docs checks the Markdown files of the repository: links to other files and their headings,
 // lists, Go code, and spelling. It also checks that the guides and the examples use idem.New and test
-// whether they have a transaction, and that each guide which another file names exists.
-// `make lint-docs` runs it.
+// whether they have a transaction, that each guide which another file names exists, and that the links
+// in public doc comments resolve. `make lint-docs` runs it.
 package main
 
 import (
@@ -55,6 +55,11 @@ func run(root string) error {
 		return err
 	}
 	problems = append(problems, missing...)
+	broken, err := checkComments(".")
+	if err != nil {
+		return err
+	}
+	problems = append(problems, broken...)
 	for _, path := range slices.Sorted(maps.Keys(docs)) {
 		problems = append(problems, docs[path].check(path, docs)...)
 	}
