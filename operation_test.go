@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -302,4 +303,34 @@ func TestReplayedFailureNamesTheTypeOfTheOriginalError(t *testing.T) {
 			t.Errorf("%#v, want the name %q", err, want)
 		}
 	}
+}
+
+// Otherwise, a function that calls Drain would wait for itself.
+func TestDrainDoesNotWaitForAnOrdinaryCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newOperation(t, idem.AtLeastOnce)
+		if err := idem.Do(t.Context(), "pay-42", op.Drain, idem.On(op)); err != nil {
+			t.Errorf("Drain returned %v during a call, want nil", err)
+		}
+	})
+}
+
+func TestUnknownOutcomeExpiresUnderAtMostOnceWithARetention(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newOperation(t, idem.AtMostOnce, idem.WithRetention(time.Hour))
+		timedOut := charge{err: context.DeadlineExceeded}
+		began := time.Now()
+		for _, call := range []struct {
+			after    time.Duration
+			wantRuns int64
+		}{{0, 1}, {idem.StepRetention - time.Minute, 1}, {idem.StepRetention + time.Minute, 2}} {
+			time.Sleep(call.after - time.Since(began))
+			_, err := idem.Execute(t.Context(), "pay-42", timedOut.run, idem.On(op))
+			if got := timedOut.runs.Load(); got != call.wantRuns {
+				t.Errorf("after %v: got %d runs and %v, want %d runs", call.after, got, err, call.wantRuns)
+			}
+		}
+	})
 }
