@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/jmoiron/sqlx"
+	"github.com/jmoiron/sqlx/reflectx"
 	"modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
@@ -95,6 +96,7 @@ func checkWriteAfterRollback(t *testing.T, wrap func(sqldriver.Conn) sqldriver.C
 	path := testenv.Backend(t, testenv.SQLite)
 	db := sqlx.NewDb(sql.OpenDB(wrappingConnector{idemsql.SQLiteDSN(path), wrap}), "sqlite")
 	t.Cleanup(func() { _ = db.Close() })
+	db.Mapper = reflectx.NewMapper("json") // the guard can't rely on db tags, because the pool belongs to the application
 	b := setupPool(t, path, db)
 	db.MustExec("CREATE TABLE audits (id NOT NULL ON CONFLICT ROLLBACK)")
 	op := stores.Operation(t, "payments", b.Store, idem.ExactlyOnce)

@@ -104,6 +104,59 @@ func TestVerifyRefusesEmptyStringIsNull(t *testing.T) {
 	}
 }
 
+func TestAdviceOnSQLModeWarnsAboutTheApplicationsStatements(t *testing.T) {
+	t.Parallel()
+	s := servers["mariadb"]
+	b := s.open(t)
+	for _, mode := range []string{"EMPTY_STRING_IS_NULL", "SIMULTANEOUS_ASSIGNMENT"} {
+		_, err := verify(s.openTable(t, b.path+"&sql_mode="+mode, b.table).Store)
+		testenv.WantMessage(t, err, mode, "check your own")
+	}
+}
+
+func TestOpenRefusesOnlyAConnectionThatConvertsArguments(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"mysql", "mariadb"} {
+		s := servers[name]
+		b := s.open(t)
+		for params, want := range map[string]error{
+			"&collation_connection=utf8_unicode_ci":                        driver.ErrUnfit,
+			"&collation_connection=utf8_unicode_ci&interpolateParams=true": driver.ErrUnfit,
+			"&character_set_client=latin1":                                 driver.ErrUnfit,
+			"&character_set_client=latin1&character_set_connection=latin1": nil,
+			"&collation_connection=utf8mb4_bin":                            nil,
+			"&character_set_connection=binary":                             nil,
+			"&charset=utf8":                                                nil,
+		} {
+			db := s.pool(t, b.path+params)
+			if _, err := idemsql.Open(t.Context(), db, b.opts...); !errors.Is(err, want) {
+				t.Errorf("%s with %s: got %v, want %v", name, params, err, want)
+			}
+			testenv.Must(t, db.Close())
+		}
+	}
+}
+
+func TestVerifyWarnsAboutAViewUntilItCanStoreOutcomes(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres"]
+	base := s.open(t)
+	view := testenv.UniqueName()
+	base.db.MustExec("CREATE VIEW " + view + " AS TABLE " + base.table)
+	base.db.MustExec("CREATE VIEW " + view + "_version AS TABLE " + base.table + "_version")
+	defer base.db.MustExec("DROP VIEW " + view + ", " + view + "_version")
+	b := s.openTable(t, base.path, view)
+	b.wantWarning("is a view")
+
+	base.db.MustExec("CREATE OR REPLACE VIEW " + view + " AS SELECT *, cmin, ctid FROM " + base.table)
+	if warnings, err := verify(b.Store); err != nil || strings.Contains(strings.Join(warnings, ""), "is a view") {
+		t.Errorf("got %q, %v; want no warning about the view", warnings, err)
+	}
+	claim := claimOf("k")
+	b.mustClaim(claim, driver.DecisionClaimed)
+	b.mustComplete(claim, "paid")
+}
+
 func TestProcessesMigrateTogetherUnderSerializable(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres/pgx"]
