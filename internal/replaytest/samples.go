@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/big"
+	"net"
 	"net/netip"
 	"strings"
 	"syscall"
@@ -96,6 +97,7 @@ func results() []Case {
 		Result("struct", receipt{"r-1", 1250, []string{"tea", "milk"}, map[string]int64{"card": 30, "fx": 5}, &tax}, asJSON),
 		Result("pointer to zero", &receipt{ID: "r-1", Tax: &noTax}, asJSON).fragile(),
 		Result("types that encode themselves", transfer{big.NewInt(1 << 62), netip.MustParseAddr("10.1.2.3")}, asJSON).fragile(),
+		Result("pointer to an empty address", struct{ From *net.IP }{new(net.IP)}, asJSON).fragile(),
 		Result("unexported field", booking{"b-1", 1250}, func(b booking) string { return fmt.Sprint(b.ID, b.cents) }).fragile(),
 		Result("instant", subscription{newYear}, func(s subscription) string { return s.Start.UTC().String() }),
 		Result("time zone rules", subscription{newYear}, func(s subscription) string { return s.Start.AddDate(0, 6, 0).UTC().String() }).
