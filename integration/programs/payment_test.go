@@ -35,7 +35,9 @@ type payment struct {
 	runs    int
 	effects [2][]int // the amounts of the runs of each step
 
-	requested []int // the amount of each call
+	requested     []int // the amount of each call
+	acceptedCents int   // the amount of the first job for which Later returned nil
+	hasLeft       bool  // the client canceled its call in this round
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
@@ -159,16 +161,14 @@ func (p *payment) playRound(ctx context.Context, s *service, first bool) {
 	p.notef("runs end with %q after %d steps", p.trouble, p.after)
 
 	switch n := p.random.IntN(10); {
+	case setups[p.setup].isJob:
+		p.playJobRound(ctx, s)
 	case first, n < 3:
 		p.call(ctx, s, 500)
-	case n < 5 && (!p.reopened || !setups[p.setup].resumable):
+	case n < 5 && (!p.reopened || !setups[p.setup].lacksFingerprint):
 		p.call(ctx, s, 90_000)
 	case n < 7:
-		ctx, leave := context.WithCancel(ctx)
-		defer leave()
-		client := &leavingClient{leave: leave, claims: 1 + p.random.IntN(2), arrives: p.random.IntN(2) == 0}
-		p.notef("the next client leaves during claim %d, which arrives: %v", client.claims, client.arrives)
-		p.call(context.WithValue(ctx, leavingKey{}, client), s, 500)
+		p.callAndLeave(ctx, s, 1+p.random.IntN(2))
 	case n < 9:
 		p.resolveAsNotRun(ctx, s)
 	default:
@@ -176,11 +176,34 @@ func (p *payment) playRound(ctx context.Context, s *service, first bool) {
 	}
 }
 
+// callAndLeave cancels a call during its nth claim.
+func (p *payment) callAndLeave(ctx context.Context, s *service, n int) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	client := &leavingClient{leave: leave, claims: n, arrives: p.random.IntN(2) == 0}
+	p.notef("the next client leaves during claim %d, which arrives: %v", client.claims, client.arrives)
+	p.call(context.WithValue(ctx, leavingKey{}, client), s, 500)
+	p.hasLeft = ctx.Err() != nil
+}
+
+// retryAfterLeaving may repeat a canceled call on the next deployment, while the key is still reserved for the old fingerprint.
+func (p *payment) retryAfterLeaving(ctx context.Context, s *service) {
+	if p.hasLeft && p.random.IntN(2) == 0 {
+		p.notef("the client retries on the next deployment")
+		p.call(ctx, s, 500)
+	}
+	p.hasLeft = false
+}
+
 func (p *payment) call(ctx context.Context, s *service, cents int) {
-	if p.reopened && setups[p.setup].resumable && len(p.effects[0]) > 0 {
+	if p.reopened && setups[p.setup].lacksFingerprint && len(p.effects[0]) > 0 {
 		cents = p.effects[0][0] // without an input or a fingerprint, idem cannot compare requests
 	}
 	ctx = context.WithValue(context.WithValue(ctx, tenantKey{}, p.id), clientKey{}, true)
+	if setups[p.setup].isJob {
+		p.enqueue(ctx, s, cents)
+		return
+	}
 	got, err := s.pay(ctx, order{p.id, cents})
 	p.notef("a call with %d cents returned %d, %v", cents, got, err)
 	p.requested = append(p.requested, cents)
@@ -237,6 +260,8 @@ func (p *payment) check(ctx context.Context, s *service) (broken []string) {
 		"a step had its effect again, or on another path": len(charges) > 1 || len(orders) > 1,
 		"the steps had different inputs":                  len(charges) == 1 && len(orders) == 1 && charges[0] != orders[0],
 		"Resume has lost a charged payment":               mustEnd && record.State != driver.StateCompleted,
+		"an accepted job never ended":                     p.acceptedCents != 0 && record.State != driver.StateCompleted,
+		"a job paid an amount that wasn't accepted":       p.acceptedCents != 0 && len(charges) > 0 && charges[0] != p.acceptedCents,
 	} {
 		if isBroken {
 			broken = append(broken, rule)
