@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -54,10 +55,21 @@ func TestConformanceWithTriggers(t *testing.T) {
 			h.Name += " with triggers"
 			h.Report = ""
 			h.KnownFailures = knownFailures
-			conformance.Run(t, withBatchingPeers(t, h))
+			peer := h.Peer
+			h.Peer = func(t testing.TB, d driver.Driver) driver.Driver {
+				t.Helper()
+				return peer(triesBatches{t}, d)
+			}
+			conformance.Run(t, h)
 		})
 	}
 }
+
+// triesBatches makes a store send batches. Unlike [testenv.ForceBatches], it doesn't expect them to answer, because a
+// trigger hides the results of their writes, and each request then falls back to its own statement.
+type triesBatches struct{ testing.TB }
+
+func (t triesBatches) Context() context.Context { return new(batch.Probe).Into(t.TB.Context()) }
 
 func TestTriggerHidesNoWrite(t *testing.T) {
 	t.Parallel()
