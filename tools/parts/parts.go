@@ -58,9 +58,8 @@ var parts = []part{
 		name: "programs-recovery", servers: with(usualServers, mongoServers...),
 		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
 	},
-	// These tests keep the processors busy. With more at once, requests to the DynamoDB emulator time out, and their retries
-	// pile up in its proxy until that runs out of file descriptors.
-	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}, parallel: 2},
+	// With more at once, building releases would starve the tests that hold short leases.
+	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}, parallel: 8},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }
 
