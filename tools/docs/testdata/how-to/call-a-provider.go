@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -39,5 +41,6 @@ var (
 var (
 	reconcile, delay idem.Option
 	key              idem.KeyFunc[Order]
+	build            func(*idemtest.Process) idemtest.Call
 	payOut           func(context.Context, Order) (string, error)
 )
