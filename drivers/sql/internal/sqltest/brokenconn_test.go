@@ -142,7 +142,7 @@ func (c *cutting) check(t *testing.T, direct *idem.Operation, key, value string,
 		c.guarantee == idem.ExactlyOnce {
 		t.Errorf("%s: the call returned %v, and there are %d effects", key, err, before)
 	}
-	again, err := idem.Execute(t.Context(), key, c.effect(c.shared, key), idem.On(direct), idem.WithWait(time.Minute))
+	again, err := idem.Execute(t.Context(), key, c.effect(c.shared, key), idem.On(direct), idem.WithWait(10*time.Second))
 	effects := c.shared.count(key)
 	switch {
 	case c.guarantee == idem.AtMostOnce && !succeeded && errors.Is(err, idem.ErrOutcomeUnknown):
