@@ -132,7 +132,8 @@ func TestCallSucceedsIfAllConnectionsDie(t *testing.T) {
 			die()
 		}
 
-		ctx, cancel := context.WithTimeout(t.Context(), wait.Longest) // by then, a statement times out without any watchdog
+		// Without the watchdog, a transaction fails and a leased outcome stays unrecorded, so this deadline only ends a failing test.
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		var effects int
 		res, err := idem.ExecuteResult(ctx, "order", func(ctx context.Context) (string, error) {
