@@ -1,9 +1,11 @@
 package idemtest
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -68,4 +70,25 @@ func TestUnreadableResultIsNotBlamedOnAnAcceptedFingerprint(t *testing.T) {
 		broken:   executing(stepReturning(invoice{500, 1}), idem.WithFingerprint(2), former),
 		findings: []string{"was: fingerprint", "WithTypeName.\nSee " + guideOnTypeNames},
 	}.check(t)
+}
+
+func TestTypeNameThatOneOperationLacksIsNotCalledAFalseAlarm(t *testing.T) {
+	t.Parallel()
+	oldName := idem.WithTypeName[invoice](reflect.TypeFor[bill]().PkgPath() + ".bill")
+	refactor{
+		old:      executing(bookingInStep(bill{500, 1})),
+		broken:   executing(bookingInStep(invoice{500, 1}, oldName)),
+		findings: []string{"pass it to every operation that stores the type"},
+	}.check(t)
+}
+
+// bookingInStep returns result from a StepOn whose own operation has the given options.
+func bookingInStep[T any](result T, opts ...idem.OperationOption) body {
+	return func(p *Process) func(context.Context) (string, error) {
+		ledger := quietOperation(p, "ledger", idem.ExactlyOnce, opts...)
+		return func(ctx context.Context) (string, error) {
+			_, err := idem.StepOn(ctx, ledger, "book", func(context.Context) (T, error) { return result, nil })
+			return "booked", err
+		}
+	}
 }
