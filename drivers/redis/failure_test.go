@@ -185,7 +185,7 @@ func TestCallsSucceedAlthoughTheServerForgetsItsScripts(t *testing.T) {
 		}
 	}()
 	parallel(8, func(worker int) {
-		for i := range 200 {
+		for i := range testenv.Size(25, 200) {
 			key := fmt.Sprint(worker, " ", i)
 			for range 2 {
 				got, err := idem.Execute(t.Context(), key, func(context.Context) (string, error) { return key, nil }, idem.On(op))

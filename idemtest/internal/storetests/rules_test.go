@@ -376,6 +376,7 @@ func TestHandlerThatBreaksARuleIsToldHowToFixIt(t *testing.T) {
 
 func TestHandlerThatFollowsARulePasses(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries each fault with each rule")
 	for name, r := range rules {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -391,6 +392,7 @@ func TestHandlerThatFollowsARulePasses(t *testing.T) {
 
 func TestRetryOfACommitMayFailBecauseOfASecondFault(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it tries many pairs of faults")
 	b := newBank(t)
 	b.explore(t, func(s service) idemtest.Call {
 		email := s.process.Effect("email", idemtest.Keyed())
