@@ -148,7 +148,7 @@ func TestVerifyWarnsAboutAViewUntilItCanStoreOutcomes(t *testing.T) {
 	b := s.openTable(t, base.path, view)
 	b.wantWarning("is a view")
 
-	base.db.MustExec("CREATE OR REPLACE VIEW " + view + " AS SELECT *, cmin, ctid FROM " + base.table)
+	base.db.MustExec("CREATE OR REPLACE VIEW " + view + " AS SELECT *, cmin, ctid FROM " + base.table) //nolint:unqueryvet // the view needs every column
 	if warnings, err := verify(b.Store); err != nil || strings.Contains(strings.Join(warnings, ""), "is a view") {
 		t.Errorf("got %q, %v; want no warning about the view", warnings, err)
 	}
