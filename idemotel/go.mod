@@ -3,7 +3,7 @@ module github.com/idem-go/idem/idemotel
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
 	go.opentelemetry.io/otel v1.28.0
 	go.opentelemetry.io/otel/metric v1.28.0
 	go.opentelemetry.io/otel/sdk v1.28.0

@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+require github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
 
 require google.golang.org/protobuf v1.33.0
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
 	github.com/klauspost/compress v1.16.0
 )
 

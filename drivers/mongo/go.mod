@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+require github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231111357-86c3cea5a11c
+	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
 	github.com/redis/rueidis v1.0.59
 )
 
