@@ -10,8 +10,6 @@ import (
 // This file stands in for the example's generated code. Borrowing a service from gRPC's module instead would make every
 // user of idemconnect download gRPC.
 
-const paymentsChargeProcedure = "/shop.v1.Payments/Charge"
-
 func init() { //nolint:gochecknoinits // generated code registers its services this way too
 	file, err := protodesc.NewFile(&descriptorpb.FileDescriptorProto{
 		Name:       proto.String("shop/v1/payments.proto"),
