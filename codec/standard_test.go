@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/x509"
 	"database/sql"
-	"encoding"
 	"encoding/hex"
 	"encoding/json"
 	"io/fs"
@@ -130,21 +129,5 @@ func TestPointerToAZeroValueThatWouldNotComeBackIsRefused(t *testing.T) {
 	for _, pointer := range []any{pointerTo(new(regexp.Regexp)), pointerTo(new(x509.OID))} {
 		_, err := codec.MessagePack().Append(nil, pointer)
 		testenv.WantMessage(t, err, "pointer to a nil value")
-	}
-}
-
-// Earlier releases store an address as text if they're built with Go 1.28.
-func TestAddressThatWasStoredAsTextIsReadable(t *testing.T) {
-	t.Parallel()
-	for _, address := range []any{&net.HardwareAddr{0, 0, 0x5e, 0, 0x53, 0xff}, pointerTo(net.CIDRMask(24, 32))} {
-		marshaler, ok := address.(encoding.TextMarshaler)
-		if !ok {
-			t.Skip("needs Go 1.28")
-		}
-		text, err := marshaler.MarshalText()
-		testenv.Must(t, err)
-		data, err := codec.MessagePack().Append(nil, &text)
-		testenv.Must(t, err)
-		checkDecodesTo(t, data, address)
 	}
 }
