@@ -53,7 +53,7 @@ func TestOutcomeThatWouldUnpackToGigabytesIsRefused(t *testing.T) {
 	t.Parallel()
 	const limit = 1 << 20
 	z := transform(t, zstd.WithMaxSize(limit))
-	bomb := make([]byte, 100*limit)
+	bomb := make([]byte, testenv.Size(16, 100)*limit)
 	if _, err := z.Seal(nil, bomb, nil); !errors.Is(err, zstd.ErrTooLarge) {
 		t.Errorf("Seal returned %v, want zstd.ErrTooLarge", err)
 	}

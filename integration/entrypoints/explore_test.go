@@ -1,6 +1,7 @@
 package entrypoints_test
 
 import (
+	"cmp"
 	"log/slog"
 	"maps"
 	"os"
@@ -27,13 +28,25 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// programsByGuarantee returns the programs' names. Those with the same guarantee are adjacent, so a sample that skips one
+// behind a door tries the next.
+func programsByGuarantee() []string {
+	return slices.SortedFunc(maps.Keys(programs), func(a, b string) int {
+		return cmp.Or(cmp.Compare(programs[a].guarantee, programs[b].guarantee), cmp.Compare(a, b))
+	})
+}
+
 func TestRightProgramPassesBehindEveryDoor(t *testing.T) {
 	t.Parallel()
 	faulty := os.Getenv(withMistakes) != ""
-	for name, program := range programs {
-		for doorName, through := range doors {
+	for row, name := range programsByGuarantee() {
+		for column, doorName := range slices.Sorted(maps.Keys(doors)) {
 			t.Run(name+"/"+doorName, func(t *testing.T) {
 				t.Parallel()
+				if !faulty { // otherwise, the parent process has chosen this combination
+					testenv.SkipUnlessInSample(t, row, column)
+				}
+				program, through := programs[name], doors[doorName]
 				idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 					return through(p, quietOperation(p, "orders", program.guarantee), program.build(p, faulty))
 				}, program.options...)
@@ -44,12 +57,14 @@ func TestRightProgramPassesBehindEveryDoor(t *testing.T) {
 
 func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
 	t.Parallel()
-	for name, program := range programs {
+	for row, name := range programsByGuarantee() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			program := programs[name]
 			_, usual := exploreFaulty(t, name, "net-http")
 
-			for door := range doors {
+			// With row+1, these are the doors that the right program skips.
+			for _, door := range testenv.Sample(slices.Sorted(maps.Keys(doors)), row+1) {
 				output, failed := exploreFaulty(t, name, door)
 				for try := 1; try < maxExplorations && differOnlyInCancels(failures(failed, door), failures(usual, door)); try++ {
 					_, usual = exploreFaulty(t, name, "net-http")

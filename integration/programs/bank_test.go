@@ -34,7 +34,7 @@ func TestPayoutPrograms(t *testing.T) {
 		t.Helper()
 		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
-		count := cmp.Or(*countFlag, testenv.Size(240, 2_000))
+		count := paymentCount(name)
 		size := min(bankSize, (count+1)/2) // two seeds at least; see isStrict
 		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {

@@ -27,7 +27,7 @@ import (
 )
 
 var (
-	countFlag = flag.Int("programs", 0, "how many programs to run on each store; 0: a few hundred")
+	countFlag = flag.Int("programs", 0, "how many programs to run on each store; 0: up to a few hundred")
 	seedFlag  = flag.Uint64("seed", 0, "the seed of the first program; 0: random in `make test-all`, otherwise 1")
 )
 

@@ -19,6 +19,7 @@ func TestMain(m *testing.M) {
 // The tests in stores_test.go use idemtest's unexported code, so they can't move to this package.
 func TestIgnoredTestsOfIdemtestPass(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it builds the tests of idemtest again")
 	const dir, file = "../..", "stores_test.go"
 	source, err := os.ReadFile(dir + "/" + file)
 	testenv.Must(t, err)

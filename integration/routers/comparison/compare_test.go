@@ -76,14 +76,15 @@ func (d difference) String() string {
 		d.router, d.middleware, place, d.handler, d.guarantee, request, d.aspect, d.got, d.want)
 }
 
-// compare sends all combinations of a router, and returns the differences of each.
+// compare sends the combinations of a router, and returns the differences of each.
 func (k kit[M, H]) compare(t *testing.T, router string) (found [][]difference) {
 	t.Helper()
 	server := newServer(t)
 	sqlite := allstores.Open(t, testenv.SQLite)
 	handlers := append(slices.Sorted(maps.Keys(k.handlers)), unrouted)
 
-	for name, middleware := range k.middlewares {
+	for middlewareIndex, name := range slices.Sorted(maps.Keys(k.middlewares)) {
+		middleware := k.middlewares[name]
 		var seen observation
 		without := map[string]observation{}
 		app := k.build(&seen, []M{middleware()}, k.handlers)
@@ -91,14 +92,14 @@ func (k kit[M, H]) compare(t *testing.T, router string) (found [][]difference) {
 			without[handler] = server.send(t, app, &seen, handler, "none")
 		}
 
-		for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
-			for _, inside := range []bool{false, true} {
+		for guaranteeIndex, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
+			for placeIndex, inside := range []bool{false, true} {
 				chain := []M{middleware(), k.adapter(protect(t, sqlite, g))}
 				if inside {
 					slices.Reverse(chain)
 				}
 				app := k.build(&seen, chain, k.handlers)
-				for _, handler := range handlers {
+				for _, handler := range testenv.Sample(handlers, middlewareIndex+guaranteeIndex+placeIndex) {
 					c := combination{router: router, middleware: name, handler: handler, inside: inside, guarantee: g}
 					key := testenv.UniqueName()
 					first := server.send(t, app, &seen, handler, key)

@@ -71,6 +71,7 @@ const short = 3 * time.Second
 
 func TestSilentConnectionDoesNotKeepItsPlaceInThePool(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it waits for real timeouts")
 	address, proxy := behindProxy(t, testenv.Postgres)
 	db := poolOf(open(t, address, stores.Options{MaxConnections: 1, Timeout: time.Hour}))
 
@@ -87,6 +88,7 @@ func TestSilentConnectionDoesNotKeepItsPlaceInThePool(t *testing.T) {
 
 func TestRequestToASilentServerEndsWithoutADeadline(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "it waits for real timeouts")
 	allstores.Each(t, sqlServers, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		address, proxy := behindProxy(t, name)
