@@ -23,6 +23,7 @@ type order struct {
 type payment struct {
 	id     string
 	setup  int // an index of setups
+	strict bool
 	random *rand.Rand
 
 	mu      sync.Mutex
@@ -41,7 +42,7 @@ type payment struct {
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
-	toldNo    bool // the last client has got errAlreadyPaid, and no operator has acted since
+	toldNo    bool // the last client got errAlreadyPaid as a final answer, and no operator has acted since
 	corrected bool // an operator has recorded correctedResult
 }
 
@@ -211,7 +212,8 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 		p.breaks("a retry was rejected, although every call had the same amount")
 	}
 	if !errors.Is(err, idem.ErrMismatch) { // another request says nothing about this one
-		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared()
+		// Under Strict, an undeclared error is transient, so it tells the client that the payment is pending.
+		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared() && !p.strict
 	}
 	if errors.As(err, new(*idem.ReplayedError)) && err.Error() == errAlreadyPaid.Error() && p.storesOnlyDeclared() {
 		p.breaks("the failure of a later run was stored, although the program has not declared it")
