@@ -24,8 +24,8 @@ func TestMapReachesEveryFolderOfTests(t *testing.T) {
 	t.Parallel()
 
 	var reached []string
-	for _, p := range readPatterns(t, testMap) {
-		reached = append(reached, p.reach(t)...)
+	for _, folders := range reach(t, readPatterns(t, testMap)) {
+		reached = append(reached, folders...)
 	}
 	for _, folder := range foldersWith(t, "_test.go") {
 		if !slices.Contains(reached, folder) {
@@ -39,9 +39,8 @@ func TestPatternReachesEveryModuleBelowIt(t *testing.T) {
 
 	modules, workspaces := foldersWith(t, "go.mod"), foldersWith(t, "go.work")
 	for _, page := range []string{testMap, contributing} {
-		for _, p := range readPatterns(t, page) {
+		for p, reached := range reach(t, readPatterns(t, page)) {
 			tree, isTree := strings.CutSuffix(p.pathFromRoot(), "/...")
-			reached := p.reach(t)
 			for _, nested := range modules {
 				if !isTree || !isBelow(nested, tree) || slices.Contains(workspaces, nested) {
 					continue
@@ -64,22 +63,47 @@ func (p packagePattern) pathFromRoot() string {
 	return path.Join(p.workspace, strings.TrimPrefix(p.text, module+"/"))
 }
 
-// reach asks the go command which folders the pattern selects, and fails the test if there are none.
-func (p packagePattern) reach(t *testing.T) (folders []string) {
+// reach asks the go command which folders each pattern selects, and fails the test if one selects none. Loading a workspace
+// is slow, so all of its patterns share one command.
+func reach(t *testing.T, patterns []packagePattern) map[packagePattern][]string {
 	t.Helper()
 
-	list := exec.CommandContext(t.Context(), "go", "list", "-find", p.text)
-	list.Dir = filepath.Join(root, p.workspace)
+	textsByWorkspace := map[string][]string{}
+	for _, p := range patterns {
+		textsByWorkspace[p.workspace] = append(textsByWorkspace[p.workspace], p.text)
+	}
+
+	folders := map[packagePattern][]string{}
+	for workspace, texts := range textsByWorkspace {
+		for line := range strings.Lines(listMatches(t, workspace, texts)) {
+			importPath, matches, _ := strings.Cut(line, " ")
+			for text := range strings.FieldsSeq(matches) {
+				p := packagePattern{workspace: workspace, text: text}
+				folders[p] = append(folders[p], path.Join(".", strings.TrimPrefix(importPath, module)))
+			}
+		}
+	}
+
+	for _, p := range patterns {
+		if len(folders[p]) == 0 {
+			t.Errorf("%s reaches no package; correct or delete it", p.text)
+		}
+	}
+	return folders
+}
+
+// listMatches returns a line for each selected package, with its import path and then the patterns that match it.
+func listMatches(t *testing.T, workspace string, patterns []string) string {
+	t.Helper()
+
+	const format = `{{if not .Error}}{{.ImportPath}} {{join .Match " "}}{{end}}`
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-find", "-e", "-f", format}, patterns...)...)
+	list.Dir = filepath.Join(root, workspace)
 	list.Env = append(list.Environ(), "GOWORK=")
 	list.Stderr = t.Output()
 	out, err := list.Output()
-	if err != nil || len(out) == 0 {
-		t.Errorf("%s reaches no package (%v); correct or delete it", p.text, err)
-	}
-	for importPath := range strings.FieldsSeq(string(out)) {
-		folders = append(folders, path.Join(".", strings.TrimPrefix(importPath, module)))
-	}
-	return folders
+	testenv.Must(t, err)
+	return string(out)
 }
 
 // patternInText matches ".", "./driver", "github.com/idem-go/idem/codec/...", and "-C examples/metrics ./...".
