@@ -96,13 +96,15 @@ func reach(t *testing.T, patterns []packagePattern) map[packagePattern][]string 
 func listMatches(t *testing.T, workspace string, patterns []string) string {
 	t.Helper()
 
-	const format = `{{if not .Error}}{{.ImportPath}} {{join .Match " "}}{{end}}`
-	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-find", "-e", "-f", format}, patterns...)...)
+	const format = `{{.ImportPath}} {{join .Match " "}}`
+	list := exec.CommandContext(t.Context(), "go", append([]string{"list", "-find", "-f", format}, patterns...)...)
 	list.Dir = filepath.Join(root, workspace)
 	list.Env = append(list.Environ(), "GOWORK=")
 	list.Stderr = t.Output()
 	out, err := list.Output()
-	testenv.Must(t, err)
+	if err != nil {
+		t.Fatalf("go list: %v; correct or delete the pattern that it names", err)
+	}
 	return string(out)
 }
 
@@ -121,7 +123,7 @@ func readPatterns(t *testing.T, page string) (patterns []packagePattern) {
 			continue
 		}
 		for _, match := range patternInText.FindAllStringSubmatch(line, -1) {
-			patterns = append(patterns, packagePattern{workspace: match[1], text: match[2] + match[3]})
+			patterns = append(patterns, packagePattern{workspace: match[1], text: strings.TrimSuffix(match[2]+match[3], "/")})
 		}
 	}
 	if len(patterns) == 0 {
