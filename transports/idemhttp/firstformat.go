@@ -29,13 +29,14 @@ type firstFormatRequestOption struct {
 	contentType     string
 	contentEncoding string
 	body            []byte
+	bodyWasReplaced bool // by the principal function
 }
 
-func (m *middleware) appendFirstFormatOptions(opts []idem.ExecuteOption, r *http.Request) []idem.ExecuteOption {
+func (m *middleware) appendFirstFormatOptions(opts []idem.ExecuteOption, r *http.Request, body []byte, bodyWasReplaced bool) []idem.ExecuteOption {
 	f := &firstFormatRequestOption{
 		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
 		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]),
-		body: bufferedBodyBytes(r),
+		body: body, bodyWasReplaced: bodyWasReplaced,
 	}
 	return append(opts, f, idem.WithFormerFingerprint(f.fingerprint))
 }
@@ -43,7 +44,12 @@ func (m *middleware) appendFirstFormatOptions(opts []idem.ExecuteOption, r *http
 func (f *firstFormatRequestOption) fingerprint() idem.ExecuteOption {
 	route := appendWithLength(appendWithLength(nil, f.method), f.path)
 	header := http.Header{"Content-Type": {f.contentType}, "Content-Encoding": {f.contentEncoding}}
-	return idem.WithFingerprintBytes(appendRawQueryAndBody(route, header, f.query, f.body))
+	body := f.body
+	// Those releases found the key in the original body, but then took a replaced body for empty.
+	if f.bodyWasReplaced {
+		body = nil
+	}
+	return idem.WithFingerprintBytes(appendRawQueryAndBody(route, header, f.query, body))
 }
 
 // FirstFormatAddresses implements [bridge.FirstFormatOption].
