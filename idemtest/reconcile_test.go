@@ -3,6 +3,7 @@ package idemtest
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +48,27 @@ func TestDelayedReconcilerRunsOnlyOnRequest(t *testing.T) {
 func TestCorrectReconcilerSettlesEveryOutcome(t *testing.T) {
 	t.Parallel()
 	if got := reports(t, reconcilingLater("a", trustProvider), SkipReconcileDelay(), rejectUnknown); len(got) > 0 {
+		t.Errorf("got %v, want no report", got)
+	}
+}
+
+// A retry whose input differs from the stored one claims a second time, to adopt that input, before it reconciles.
+func TestDelayIsSkippedUntilAClaimReconciles(t *testing.T) {
+	t.Parallel()
+	type order struct{ ID, Trace int64 }
+	var traces atomic.Int64
+	build := func(p *Process) Call {
+		charge := p.Effect("charge")
+		op := quietOperation(p, "payments", idem.AtMostOnce, idem.WithReconcileAfter(24*time.Hour),
+			idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return trustProvider(charge.Find("a")) }))
+		pay, err := idem.Wrap(op, "pay", idem.KeyOf(func(o order) int64 { return o.ID }),
+			func(ctx context.Context, _ order) (string, error) { return charge.Do(ctx, "a") },
+			idem.Resumable(), idem.WithInputFingerprint("ID"))
+		testenv.Must(t, err)
+		p.Resume(op)
+		return Func(func(ctx context.Context) (string, error) { return pay(ctx, order{ID: 7, Trace: traces.Add(1)}) })
+	}
+	if got := reports(t, build, SkipReconcileDelay(), rejectUnknown); len(got) > 0 {
 		t.Errorf("got %v, want no report", got)
 	}
 }
