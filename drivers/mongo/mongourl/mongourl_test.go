@@ -2,10 +2,12 @@ package mongourl
 
 import (
 	"fmt"
+	"math"
 	"net"
 	"strings"
 	"testing"
 
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/dns"
 
 	"github.com/idem-go/idem/internal/testenv"
@@ -105,4 +107,19 @@ func TestErrorsSayWhatIsWrongWithoutThePassword(t *testing.T) {
 			t.Errorf("%s: got %q, want %q and no password", address, got, want)
 		}
 	}
+}
+
+func TestClientAcceptsTheLargestConnectionLimit(t *testing.T) {
+	t.Parallel()
+
+	// The client creates its pool without waiting for the server to respond.
+	u, err := stores.Parse("mongodb://" + testenv.Address(t) + "/shop")
+	testenv.Must(t, err)
+
+	settings, _, err := parse(u, stores.Options{MaxConnections: math.MaxInt})
+	testenv.Must(t, err)
+
+	client, err := mongo.Connect(settings)
+	testenv.Must(t, err)
+	testenv.Must(t, client.Disconnect(t.Context()))
 }
