@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"math"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -209,5 +210,21 @@ func TestConsumerWorksOffATrimmedStreamOnAFullServer(t *testing.T) {
 	pending, err := c.Client.Do(t.Context(), b.Xpending().Key(c.Stream).Group(c.Group).Start("-").End("+").Count(9).Build()).ToArray()
 	if len(pending) != 1 {
 		t.Errorf("got %d pending entries (%v), want only the dead letter", len(pending), err)
+	}
+}
+
+func TestLargestCountWorksOrIsRefusedByTheServer(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	c.Count = math.MaxInt64
+	send(t, c, "a")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := c.Run(ctx, func(context.Context, idemstreams.Entry) idemqueue.Decision {
+		cancel()
+		return idemqueue.Decision{Action: idemqueue.Ack}
+	})
+	if handled := ctx.Err() != nil; !handled {
+		testenv.WantMessage(t, err, "COUNT")
 	}
 }
