@@ -1,6 +1,7 @@
 package classification_test
 
 import (
+	"bytes"
 	"context"
 	"net"
 	"net/url"
@@ -139,14 +140,31 @@ func spawnRedis(t testing.TB) string {
 	port := strconv.Itoa(testenv.Port(t))
 	addr := net.JoinHostPort("127.0.0.1", port)
 	cmd := exec.CommandContext(context.Background(), "redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", t.TempDir(), "--save", "")
+	var output bytes.Buffer
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	testenv.Must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		_ = cmd.Wait()
+	}()
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		<-exited
+	})
+
 	for {
 		c, err := net.Dial("tcp", addr)
 		if err == nil {
 			_ = c.Close()
 			return addr
 		}
-		time.Sleep(5 * time.Millisecond)
+		select {
+		case <-exited:
+			t.Fatalf("redis-server exited before it accepted a connection (%v):\n%s", cmd.ProcessState, &output)
+		case <-time.After(5 * time.Millisecond):
+		}
 	}
 }
