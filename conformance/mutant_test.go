@@ -330,6 +330,6 @@ func (m *mutant) Overlaps(p driver.OverlapParams) driver.OverlapResult {
 }
 
 // leaseExpired reports whether the record is claimed and its lease has expired.
-func leaseExpired(r tiny.Record) bool {
-	return r.State == driver.StateClaimed && !time.Now().Before(r.LeaseEnd)
+func (m *mutant) leaseExpired(r tiny.Record) bool {
+	return r.State == driver.StateClaimed && !m.Now().Before(r.LeaseEnd)
 }

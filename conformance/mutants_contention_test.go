@@ -21,13 +21,13 @@ var contentionFaults = []fault{
 		return next(p)
 	}},
 	{name: "doesn't renew atomically", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
-		if seen := m.stored(p.Key); seen.Token == p.Token && leaseExpired(seen) {
+		if seen := m.stored(p.Key); seen.Token == p.Token && m.leaseExpired(seen) {
 			m.letIn(p.Key, seen, stepTime)
 		}
 		return next(p)
 	}},
 	{name: "doesn't release atomically", release: func(m *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
-		if seen := m.stored(p.Key); seen.Token == p.Token && leaseExpired(seen) {
+		if seen := m.stored(p.Key); seen.Token == p.Token && m.leaseExpired(seen) {
 			m.letIn(p.Key, seen, stepTime)
 		}
 		return next(p)

@@ -117,7 +117,7 @@ func indexByFirstLease(m *mutant, p driver.ClaimParams, next claimNext) (driver.
 func dropRenewedCalls(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error) {
 	for seen := range m.seen {
 		entry, ok := seen.(indexEntry)
-		if r := m.stored(entry.key); ok && m.Now().After(entry.dueAt) && r.State == driver.StateClaimed && !leaseExpired(r) {
+		if r := m.stored(entry.key); ok && m.Now().After(entry.dueAt) && r.State == driver.StateClaimed && !m.leaseExpired(r) {
 			m.seen[droppedClaim{entry.key, entry.fence}]++
 		}
 	}

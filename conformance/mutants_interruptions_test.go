@@ -53,7 +53,7 @@ func uncanceledIfJoined(ctx context.Context) context.Context {
 func commitWithoutCondition(
 	m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc,
 ) (driver.TransactResult, error) {
-	m.tamper(p.Claim.Key, func(r *tiny.Record) { r.InTx = r.InTx && !leaseExpired(*r) })
+	m.tamper(p.Claim.Key, func(r *tiny.Record) { r.InTx = r.InTx && !m.leaseExpired(*r) })
 	return next(ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		done, err := fn(ctx, c)
 		m.tamper(p.Claim.Key, func(r *tiny.Record) {

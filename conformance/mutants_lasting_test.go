@@ -23,8 +23,9 @@ var lastingFaults = []fault{
 	purgingIf("leaves Keep out of the deletion time", func(r tiny.Record, _ time.Duration) bool {
 		return r.State == driver.StateReleased && len(r.Input) == 0
 	}),
-	purgingIf("leaves the lease out of the deletion time", func(r tiny.Record, _ time.Duration) bool {
-		return r.State == driver.StateClaimed && len(r.Input) == 0 && time.Since(r.ClaimedAt) > plus(r.Retention, r.Tombstone)
+	purgingIf("leaves the lease out of the deletion time", func(r tiny.Record, idle time.Duration) bool {
+		sinceClaim := r.LeaseEnd.Add(idle).Sub(r.ClaimedAt)
+		return r.State == driver.StateClaimed && len(r.Input) == 0 && sinceClaim > plus(r.Retention, r.Tombstone)
 	}),
 	purgingIf("purges a released call that is unfinished", func(r tiny.Record, idle time.Duration) bool {
 		return r.State == driver.StateReleased && len(r.Input) > 0 && r.Attempt > 0 && idle > day
@@ -34,7 +35,7 @@ var lastingFaults = []fault{
 	}),
 	{name: "purges the steps of a released key", purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		m.deleteIf(func(_ driver.Key, r tiny.Record) bool {
-			return r.Step != nil && m.Records[r.Step.Key].State == driver.StateReleased && time.Since(r.EndedAt) > max(r.Retention, driver.FenceMemory)
+			return r.Step != nil && m.Records[r.Step.Key].State == driver.StateReleased && m.Now().Sub(r.EndedAt) > max(r.Retention, driver.FenceMemory)
 		})
 		return next(p)
 	}},
@@ -71,7 +72,7 @@ var lastingFaults = []fault{
 		},
 	},
 	{name: "forgets OnLapse in a late renewal", renew: func(m *mutant, p driver.RenewParams, next renewNext) (driver.RenewResult, error) {
-		isLate := leaseExpired(m.stored(p.Key))
+		isLate := m.leaseExpired(m.stored(p.Key))
 		res, err := next(p)
 		if isLate && err == nil {
 			m.tamper(p.Key, func(r *tiny.Record) { r.OnLapse = driver.TakeOver })
@@ -82,19 +83,19 @@ var lastingFaults = []fault{
 		p.Input = p.Input[:min(len(p.Input), math.MaxUint16)]
 		return next(p)
 	}},
-	purgingInTwoSteps("purges records without rechecking them", func(r tiny.Record) bool {
-		state, _ := r.At(time.Now())
-		return state == 0 && r.Step == nil && idleTime(r) > driver.FenceMemory
+	purgingInTwoSteps("purges records without rechecking them", func(m *mutant, r tiny.Record) bool {
+		state, _ := r.At(m.Now())
+		return state == 0 && r.Step == nil && m.idleTime(r) > driver.FenceMemory
 	}),
-	purgingInTwoSteps("purges a record after it waited for its transaction", func(r tiny.Record) bool { return r.InTx }),
+	purgingInTwoSteps("purges a record after it waited for its transaction", func(_ *mutant, r tiny.Record) bool { return r.InTx }),
 }
 
 // idleTime returns the time since the record's lease expired, or since its claim ended.
-func idleTime(r tiny.Record) time.Duration {
+func (m *mutant) idleTime(r tiny.Record) time.Duration {
 	if r.State == driver.StateClaimed {
-		return time.Since(r.LeaseEnd)
+		return m.Now().Sub(r.LeaseEnd)
 	}
-	return time.Since(r.EndedAt)
+	return m.Now().Sub(r.EndedAt)
 }
 
 // deleteIf deletes records without the driver. isDue may read m.Records.
@@ -109,7 +110,7 @@ func purgingIf(name string, isDue func(r tiny.Record, idle time.Duration) bool) 
 	return fault{name: name, purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		res, err := next(p)
 		m.deleteIf(func(_ driver.Key, r tiny.Record) bool {
-			return time.Since(r.ClaimedAt) > driver.FenceMemory && idleTime(r).Abs() > driver.FenceMemory && isDue(r, idleTime(r))
+			return m.Now().Sub(r.ClaimedAt) > driver.FenceMemory && m.idleTime(r).Abs() > driver.FenceMemory && isDue(r, m.idleTime(r))
 		})
 		return res, err
 	}}
@@ -135,25 +136,25 @@ func (m *mutant) keepDeletionTime(k driver.Key, before tiny.Record) {
 		return
 	}
 	life := max(before.Retention+before.Tombstone, driver.FenceMemory)
-	m.seen[current] = int(time.Now().Add(life - idleTime(before)).Unix())
+	m.seen[current] = int(m.Now().Add(life - m.idleTime(before)).Unix())
 }
 
 func purgeByStaleTimes(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 	res, err := next(p)
 	m.deleteIf(func(k driver.Key, r tiny.Record) bool {
 		at, isStale := m.seen[versionOf(k, r)]
-		return isStale && time.Now().Unix() > int64(at)
+		return isStale && m.Now().Unix() > int64(at)
 	})
 	return res, err
 }
 
 // purgingInTwoSteps returns a driver whose Purge finds some keys, lets other calls run, and then deletes those keys.
-func purgingInTwoSteps(name string, isFound func(tiny.Record) bool) fault {
+func purgingInTwoSteps(name string, isFound func(*mutant, tiny.Record) bool) fault {
 	return fault{name: name, purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		m.Mu.Lock()
 		found := maps.Clone(m.Records)
 		m.Mu.Unlock()
-		maps.DeleteFunc(found, func(_ driver.Key, r tiny.Record) bool { return !isFound(r) })
+		maps.DeleteFunc(found, func(_ driver.Key, r tiny.Record) bool { return !isFound(m, r) })
 		if len(found) == 0 {
 			return next(p)
 		}

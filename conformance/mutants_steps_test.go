@@ -58,7 +58,7 @@ var stepFaults = []fault{
 		}
 
 		for k, r := range m.snapshot() {
-			if r.Step != nil && r.Step.Key == p.Key && idleTime(r) < r.Retention {
+			if r.Step != nil && r.Step.Key == p.Key && m.idleTime(r) < r.Retention {
 				m.tamper(k, func(r *tiny.Record) {
 					r.Step = &driver.StepOf{Key: p.Key, Generation: res.Generation, Name: r.Step.Name}
 				})
@@ -76,9 +76,9 @@ var stepFaults = []fault{
 		},
 		claim: func(m *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 			r := m.stored(p.Key)
-			isAbandoned := r.State == driver.StateReleased || leaseExpired(r) && r.OnLapse == driver.TakeOver
+			isAbandoned := r.State == driver.StateReleased || m.leaseExpired(r) && r.OnLapse == driver.TakeOver
 			isOtherRequest := !driver.SameFingerprint(r.Fingerprint, p.Fingerprint)
-			if isAbandoned && isOtherRequest && r.StepsKept && len(r.Input) == 0 && idleTime(r) > driver.FenceMemory && m.seen[r.Token] == 0 {
+			if isAbandoned && isOtherRequest && r.StepsKept && len(r.Input) == 0 && m.idleTime(r) > driver.FenceMemory && m.seen[r.Token] == 0 {
 				m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = nil })
 			}
 			return next(p)
