@@ -58,3 +58,18 @@ func TestSweepsOfTheQualifiedTableHaveTheirOwnState(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinedCallWorksIfThePathNamesNoSchema(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres"].open(t)
+	for _, path := range []string{"''", "no_such_schema"} {
+		for _, want := range []driver.Decision{driver.DecisionClaimed, driver.DecisionCompleted} {
+			tx := b.db.MustBegin()
+			tx.MustExec("SET LOCAL search_path = " + path)
+			res, err := b.transact(b.Join(t.Context(), tx), claimOf(path), useTx)
+			if err := errors.Join(err, tx.Commit()); err != nil || res.Claim.Decision != want {
+				t.Errorf("with the path %s: got %v, %v; want %v", path, res.Claim.Decision, err, want)
+			}
+		}
+	}
+}
