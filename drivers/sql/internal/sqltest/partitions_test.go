@@ -58,12 +58,13 @@ func TestTriggerInTheUpgradeStepsKeepsOldPurgesFromDeletingLiveRows(t *testing.T
 	s := servers["postgres"]
 	b := s.open(t)
 	b.alter(partitionByHash)
-	b.alter(strings.NewReplacer("idem_records", "{table}", "idem_keep", "{table}_keep").Replace(trigger))
-	t.Cleanup(func() { b.alter("DROP FUNCTION {table}_keep CASCADE") })
 
 	// Of every five rows, one has expired, and the others stand for an outcome, a job, a step, and a record that never expires.
 	b.expired(s, 100)
 	b.alter(alterTable + "ALTER purge_at TYPE bigint USING (ARRAY[1, 9e15, -1, 4.1e18, NULL])[CAST(encode(id, 'escape') AS int) % 5 + 1]")
+
+	b.alter(strings.NewReplacer("idem_records", "{table}", "idem_keep", "{table}_keep").Replace(trigger))
+	t.Cleanup(func() { b.alter("DROP FUNCTION {table}_keep CASCADE") })
 	b.alter("DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {table} WHERE purge_at = 1))")
 	if left := b.allRows(t); left != 80 {
 		t.Errorf("an old purge left %d rows, want the 80 live ones", left)
