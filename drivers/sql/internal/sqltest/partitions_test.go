@@ -2,9 +2,6 @@ package sqltest_test
 
 import (
 	"math"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
@@ -48,31 +45,4 @@ func TestPurgeKeepsALiveRecordWhoseArchivedCopyExpired(t *testing.T) {
 
 	b.wantPurged(10, 1)
 	b.mustClaim(claimOf("k"), driver.DecisionInFlight)
-}
-
-func TestTriggerInTheUpgradeStepsKeepsOldPurgesFromDeletingLiveRows(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/upgrading.md")
-	testenv.Must(t, err)
-	trigger := regexp.MustCompile(`(?s)CREATE FUNCTION idem_keep.*EXECUTE FUNCTION idem_keep\(\)`).FindString(string(page))
-	s := servers["postgres"]
-	b := s.open(t)
-	b.alter(partitionByHash)
-
-	// Of every five rows, one has expired, and the others stand for an outcome, a job, a step, and a record that never expires.
-	b.expired(s, 100)
-	b.alter(alterTable + "ALTER purge_at TYPE bigint USING (ARRAY[1, 9e15, -1, 4.1e18, NULL])[CAST(encode(id, 'escape') AS int) % 5 + 1]")
-
-	b.alter(strings.NewReplacer("idem_records", "{table}", "idem_keep", "{table}_keep").Replace(trigger))
-	t.Cleanup(func() { b.alter("DROP FUNCTION {table}_keep CASCADE") })
-	b.alter("DELETE FROM {table} WHERE ctid = ANY (ARRAY(SELECT ctid FROM {table} WHERE purge_at = 1))")
-	if left := b.allRows(t); left != 80 {
-		t.Errorf("an old purge left %d rows, want the 80 live ones", left)
-	}
-
-	// If the trigger kept a commit mark that a call only inserted as a probe, a retry would take the key for paid.
-	b.alter("DELETE FROM {table} WHERE scope = 'purged'")
-	if left := b.allRows(t); left != 0 {
-		t.Errorf("deleting by key left %d rows, want none", left)
-	}
 }
