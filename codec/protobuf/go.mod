@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
+require github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
 
 require google.golang.org/protobuf v1.33.0
 

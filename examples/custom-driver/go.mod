@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
-	github.com/idem-go/idem/conformance/histories v0.0.0-20261231232055-590543d96fef
+	github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
+	github.com/idem-go/idem/conformance/histories v0.0.0-20270101160637-939a6417dbe7
 	go.etcd.io/bbolt v1.5.0
 )
 

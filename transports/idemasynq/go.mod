@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
+	github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho4
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20261231232055-590543d96fef
+	github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
 	github.com/labstack/echo/v4 v4.12.0
 )
 
