@@ -35,7 +35,7 @@ func filesByPublicPackage(t *testing.T) map[string][]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "cmd", "examples", "integration", "internal", "testdata", "tools"}, entry.Name()):
+		case entry.IsDir() && slices.Contains([]string{".git", "bin", "cmd", "examples", "integration", "internal", "testdata", "tools"}, entry.Name()):
 			return fs.SkipDir
 		case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go"):
 			files[filepath.Dir(path)] = append(files[filepath.Dir(path)], path)
