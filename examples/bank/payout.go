@@ -33,8 +33,8 @@ func (b *bank) payOut(ctx context.Context, p payout) (db.Transfer, error) {
 	}
 
 	_, err = idem.Step(ctx, "pay", func(ctx context.Context) (struct{}, error) {
-		run, _ := idem.FromContext(ctx)
-		return struct{}{}, b.pay(ctx, run.StepKey("provider"), p.Order)
+		attempt, _ := idem.FromContext(ctx)
+		return struct{}{}, b.pay(ctx, attempt.StepKey("provider"), p.Order)
 	})
 	if errors.Is(err, errDeclined) {
 		if _, err := idem.StepOn(ctx, b.ledger, "release", func(ctx context.Context) (int64, error) {

@@ -129,8 +129,8 @@ func (s *server) pay(ctx context.Context, o Order) (string, error) {
 // during it.
 func (s *server) step(ctx context.Context, service, request string) (string, error) {
 	return idem.Step(ctx, service, func(ctx context.Context) (string, error) {
-		run, _ := idem.FromContext(ctx)
-		return s.send(ctx, service, run.StepKey("send"), request)
+		attempt, _ := idem.FromContext(ctx)
+		return s.send(ctx, service, attempt.StepKey("send"), request)
 	})
 }
 

@@ -112,8 +112,8 @@ func runSaga(ctx context.Context, payments *idem.Operation, bank *provider, mark
 		return "", err
 	}
 	_, err := idem.Step(ctx, "pay", func(ctx context.Context) (string, error) {
-		run, _ := idem.FromContext(ctx)
-		reference := run.StepKey("provider")
+		attempt, _ := idem.FromContext(ctx)
+		reference := attempt.StepKey("provider")
 		return idem.Execute(ctx, reference, func(context.Context) (string, error) {
 			payment, err := bank.pay(reference, 500)
 			return payment.ID, err

@@ -35,8 +35,8 @@ func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.O
 
 	key := idem.KeyOf(func(p Payout) string { return idem.JoinKey(p.Tenant, p.Key) })
 	payOut, err := idem.Wrap(payouts, payoutFunc, key, func(ctx context.Context, p Payout) (string, error) {
-		run, _ := idem.FromContext(ctx)
-		reference := run.StepKey(payoutPurpose)
+		attempt, _ := idem.FromContext(ctx)
+		reference := attempt.StepKey(payoutPurpose)
 		rows.save(Payment{Reference: reference, Status: "pending"})
 
 		payment, err := bank.pay(reference, p.Cents)

@@ -16,11 +16,11 @@ type Service func(ctx context.Context, key string) (id string, err error)
 // Pay charges the customer for an order, and ships it.
 func Pay(ctx context.Context, payments *idem.Operation, charge, ship Service, order string) (parcel string, err error) {
 	return idem.Execute(ctx, order, func(ctx context.Context) (string, error) {
-		run, _ := idem.FromContext(ctx)
-		if _, err := charge(ctx, run.StepKey("charge")); err != nil {
+		attempt, _ := idem.FromContext(ctx)
+		if _, err := charge(ctx, attempt.StepKey("charge")); err != nil {
 			return "", err
 		}
-		return ship(ctx, run.StepKey("ship"))
+		return ship(ctx, attempt.StepKey("ship"))
 	}, idem.On(payments))
 }
 
