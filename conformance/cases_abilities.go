@@ -5,7 +5,7 @@ import "github.com/idem-go/idem/driver"
 var abilityCases = []testCase{
 	{
 		"abilities/overlapper-sees-the-same-records",
-		"An Overlapper says that a scope overlaps itself, on the same handle and on a peer, and that it does not overlap another scope.",
+		"Overlaps returns true for the same scope and false for different scopes, whether Other is the same handle or another handle to the store.",
 		needs{isOverlapper}, overlapperSeesSameRecords,
 	},
 }

@@ -11,33 +11,36 @@ import (
 var contentionCases = []testCase{
 	{
 		"contention/one-of-many-claims",
-		"Of many claims of a new key at once, over several handles, exactly one is granted and all others are in flight.",
+		"When many callers claim a new key concurrently through several handles, exactly one claim is granted, and the " +
+			"rest return DecisionInFlight.",
 		needs{declaresLeases}, oneConcurrentClaimIsGranted,
 	},
 	{
 		"contention/one-of-many-takes-over",
-		"Of many concurrent claims of a key whose lease has expired, exactly one takes it over.",
+		"When many callers concurrently claim an AtLeastOnce key whose lease expired, exactly one claim is granted, and the " +
+			"rest return DecisionInFlight.",
 		needs{declaresAtLeastOnce}, oneConcurrentClaimTakesOver,
 	},
 	{
 		"contention/one-of-many-runs-after-a-release",
-		"Of many claims of a released key at once, exactly one is granted.",
+		"When many callers concurrently claim a released key, exactly one claim is granted, and the rest return DecisionInFlight.",
 		needs{declaresLeases}, oneClaimWinsAfterRelease,
 	},
 	{
 		"contention/one-of-many-runs-after-the-retention",
-		"Of many claims of an expired key at once, exactly one is granted.",
+		"When many callers concurrently claim a key whose outcome expired without a tombstone, exactly one claim is granted, and the " +
+			"rest return DecisionInFlight.",
 		needs{declaresLeases}, oneClaimWinsAfterRetention,
 	},
 	{
 		"contention/owners-exclude-each-other",
-		"If callers claim and release one key again and again, it never has two owners at the same time, and each owner has a " +
-			"higher fence than the previous one.",
+		"When callers repeatedly claim and release the same key, it never has two owners at a time, and each owner receives " +
+			"a higher Fence than the last.",
 		needs{declaresLeases}, ownersExcludeEachOther,
 	},
 	{
 		"contention/keys-do-not-disturb-each-other",
-		"Concurrent claims of different keys are all granted, and can all be completed.",
+		"Concurrent claims on different keys are all granted, and their owners can all complete them.",
 		needs{declaresLeases}, distinctKeysAreIndependent,
 	},
 }

@@ -9,37 +9,42 @@ import (
 var correctingCases = []testCase{
 	{
 		"correcting/replaces-an-outcome-once",
-		"ResolveCompleted from StateCompleted replaces the outcome and raises the fence, so that a second correction is refused.",
+		"With ResolveParams.From set to StateCompleted, ResolveCompleted replaces the stored outcome and increments Fence, so a second " +
+			"correction with the old Fence isn't applied.",
 		needs{declaresLeases, isResolver, declaresCorrect}, correctionAppliesOnce,
 	},
 	{
 		"correcting/reopens-a-key",
-		"ResolveNotRun from StateCompleted releases the key in its generation, and StepsKept is false from then on.",
+		"With ResolveParams.From set to StateCompleted, ResolveNotRun reopens a completed key, so the next claim is granted with the " +
+			"same Generation and with StepsKept false.",
 		needs{declaresLeases, isResolver, declaresCorrect}, notRunReopensCompletedKey,
 	},
 	{
 		"correcting/compares-the-state",
-		"With From, Resolve leaves a record alone that has another state or a lease that lasts.",
+		"Resolve isn't applied if ResolveParams.From names a state that the record isn't in, or if it names StateClaimed " +
+			"while the lease is still active.",
 		needs{declaresLeases, isResolver, declaresCorrect}, correctionChecksFromState,
 	},
 	{
 		"correcting/ends-an-unfinished-key",
-		"ResolveCompleted with From gives an unfinished key an outcome, and Unfinished no longer returns it.",
+		"If Unfinished lists a key that was released or whose lease expired, ResolveCompleted with From set to the record's state " +
+			"completes the key and removes it from the list.",
 		needs{declaresAtLeastOnce, isResolver, isResumer, declaresCorrect}, correctionEndsUnfinishedKey,
 	},
 	{
 		"correcting/giving-up-is-no-run",
-		"ResolveGiveUp makes an unfinished key uncertain, and keeps its input, its attempt and the time of its claim.",
+		"ResolveGiveUp moves a released key that Unfinished lists to StateUncertain and removes it from the list, but keeps its " +
+			"Input, Attempt, and ClaimedAt.",
 		needs{declaresAtLeastOnce, isResolver, isResumer, declaresCorrect}, giveUpKeepsAttemptAndInput,
 	},
 	{
 		"correcting/discards-no-readable-record",
-		"ResolveDiscard does not apply to a record that can be read.",
+		"ResolveDiscard, which is meant for corrupt records, isn't applied if the record is readable or doesn't exist.",
 		needs{declaresLeases, isResolver, declaresCorrect}, discardSkipsReadableRecord,
 	},
 	{
 		"correcting/retain-keeps-the-time",
-		"ResolveRetain does not change the time of the completion.",
+		"Extending an outcome's retention with ResolveRetain doesn't change its CompletedAt.",
 		needs{declaresLeases, isResolver, declaresCorrect}, retainKeepsCompletedAt,
 	},
 }

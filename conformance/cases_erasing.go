@@ -10,22 +10,25 @@ import (
 var erasingCases = []testCase{
 	{
 		"erasing/purge-erases-expired-outcomes",
-		"Purge erases the outcome of a record whose retention is over, whether it was completed or resolved, and keeps the tombstone.",
+		"Purge removes an expired outcome's bytes from the store but keeps the key's tombstone, whether Complete or Resolve stored the outcome.",
 		needs{declaresErase, declaresAtMostOnce, declaresTombstone, isResolver, isPurger, harnessHasContains}, purgeErasesOutcomes,
 	},
 	{
 		"erasing/spares-what-is-retained",
-		"Neither Purge nor ResolveErase erases an outcome whose retention lasts, even if an earlier retention of the key is over.",
+		"Neither Purge nor ResolveErase erases an outcome before it expires, and Purge keeps it even if the key once had an outcome " +
+			"with a shorter retention period.",
 		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, isPurger}, retainedOutcomeIsNotErased,
 	},
 	{
 		"erasing/resolve-erases-one-outcome",
-		"ResolveErase erases an expired outcome whatever the fence is, and keeps the tombstone.",
+		"ResolveErase removes an expired outcome's bytes from the store without requiring a matching Fence, and keeps the " +
+			"key's tombstone if it has one.",
 		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, harnessHasContains}, resolveErasesOutcome,
 	},
 	{
 		"erasing/takes-the-steps-of-a-free-key",
-		"ResolveForget removes the steps of its key, and so does ResolveErase if the key has expired, but the steps of other keys stay.",
+		"ResolveForget removes a key's step results from the store, as does ResolveErase once the key has expired, and " +
+			"neither removes another key's steps.",
 		needs{declaresErase, declaresAtLeastOnce, isStepKeeper, isResolver, harnessHasContains}, erasingRemovesSteps,
 	},
 }

@@ -11,23 +11,23 @@ import (
 var executeExactlyOnceCases = []testCase{
 	{
 		"execute/inbox-commits-once",
-		"Under ExactlyOnce idem.Execute commits the effect and the outcome once, and duplicates on any handle get the value.",
+		"Under ExactlyOnce, idem.Execute commits the function's writes once and replays its result to duplicates, even through another handle.",
 		needs{declaresExactlyOnce}, exactlyOnceCommitsOnce,
 	},
 	{
 		"execute/inbox-rolls-back",
-		"Under ExactlyOnce, a failure rolls the effect back and is returned unchanged, and the next call runs the function.",
+		"If an ExactlyOnce function fails, idem.Execute rolls back its writes and returns its error, and the next call runs the function again.",
 		needs{declaresExactlyOnce}, exactlyOnceRollsBack,
 	},
 	{
 		"execute/one-of-many-inboxes-commits",
-		"Of many calls under ExactlyOnce at once, over several handles, one commits its effect, and all that wait get its value.",
+		"When concurrent ExactlyOnce calls use the same key and WithWait, exactly one commits its writes, and the rest receive its result.",
 		needs{declaresExactlyOnce}, oneExactlyOnceCallCommits,
 	},
 	{
 		"execute/wrapped-driver-keeps-its-promise",
-		"Through a wrapper that changes keys, idem.Execute upholds every guarantee that the driver declares, and its keys are " +
-			"separate from those of the driver itself.",
+		"If the driver is wrapped to add a prefix to every key, idem.Execute still runs and replays a call under each declared " +
+			"guarantee, and the unprefixed key runs separately.",
 		nil, wrappedDriverKeepsGuarantees,
 	},
 }

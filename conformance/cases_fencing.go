@@ -9,27 +9,29 @@ import (
 var fencingCases = []testCase{
 	{
 		"fencing/first-fence-is-the-clock",
-		"The first fence of a key is the store's clock in microseconds, so that fences also rise after the store has lost its data.",
+		"A key's first Fence is the store's current time in Unix microseconds, to within a minute of ClaimedAt.",
 		needs{declaresLeases}, firstFenceIsStoreTime,
 	},
 	{
 		"fencing/rises-however-a-claim-ends",
-		"Each claim of a key has a higher fence than all previous ones, whether these were released, taken over or completed.",
+		"Each new claim on a key receives a higher Fence than the last, whether the last claim was released, its lease " +
+			"expired, or its outcome expired.",
 		needs{declaresAtLeastOnce}, fenceRisesWithEachClaim,
 	},
 	{
 		"fencing/rises-after-a-forgotten-record",
-		"The first claim after ResolveForget has a higher fence than all previous ones.",
+		"After ResolveForget, the key's next claim still receives a higher Fence than its earlier claims.",
 		needs{declaresLeases, isResolver}, fenceRisesAfterForget,
 	},
 	{
 		"fencing/rises-after-a-purge",
-		"The first claim after the record of a key was purged has a higher fence than all previous ones.",
+		"After a record expires and Purge runs, the key's next claim still receives a higher Fence than its earlier claim.",
 		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, fenceRisesAfterPurge,
 	},
 	{
 		"fencing/generation-outlives-attempts",
-		"Releases and takeovers continue a generation, and the first claim after the end of an outcome begins a new one with attempt 1.",
+		"A key keeps its Generation when it's claimed again after a release or an expired lease, but once its outcome expires, the " +
+			"next claim starts a higher Generation with Attempt set to 1.",
 		needs{declaresAtLeastOnce}, generationOutlivesAttempts,
 	},
 }

@@ -10,13 +10,14 @@ import (
 var formatCases = []testCase{
 	{
 		"formats/newer-record-is-left-alone",
-		"A claim with a lower Format than that of the record returns ErrNewerFormat in every state, and changes nothing.",
+		"If a claim's Format is lower than the record's, Claim returns ErrNewerFormat and changes nothing, whether the record is " +
+			"claimed, completed, uncertain, or released.",
 		needs{declaresLeases}, newerFormatIsRefused,
 	},
 	{
 		"formats/older-record-is-served",
-		"A record with a lower Format than that of the claim is replayed, taken over or in flight as usual, and the claim " +
-			"returns the Format of the record.",
+		"If a claim's Format is higher than the record's, Claim returns DecisionInFlight or DecisionCompleted as usual with the " +
+			"record's Format, but taking over an expired lease stores the higher Format.",
 		needs{declaresLeases}, olderFormatIsAccepted,
 	},
 }

@@ -19,12 +19,12 @@ import (
 var goroutineCases = []testCase{
 	{
 		"goroutines/calls-leave-none",
-		"Claim, Renew, Complete and Release leave no goroutines behind, even if they are refused, cancelled or exceed their deadline.",
+		"Claim, Renew, Complete, and Release don't leak goroutines, even when they're refused, are canceled, or time out.",
 		needs{declaresLeases}, func(s *suite) { s.checkNoGoroutineLeak(s.callEveryMethod) },
 	},
 	{
 		"goroutines/transactions-leave-none",
-		"Transact leaves no goroutines behind, whether it commits, fails, replays an outcome, is cancelled or exceeds its deadline.",
+		"Transact doesn't leak goroutines, whether it commits, fails, replays an outcome, is canceled, or times out.",
 		needs{declaresExactlyOnce}, func(s *suite) { s.checkNoGoroutineLeak(s.runEveryKindOfTransaction) },
 	},
 }

@@ -10,23 +10,26 @@ import (
 var hideTransactionCases = []testCase{
 	{
 		"hiding/rollback-loses-no-hidden-effect",
-		"After driver.HideTransactions, the client does not write in the transaction, so a rollback cannot lose the effect " +
-			"of a nested AtLeastOnce or AtMostOnce function.",
+		"Inside Transact, a write that uses a context from driver.HideTransactions doesn't join the transaction, so it either " +
+			"fails or survives the rollback.",
 		needs{declaresExactlyOnce}, rollbackKeepsEffectOutsideTx,
 	},
 	{
 		"hiding/other-transactions-stay",
-		"Hiding an outer transaction does not hide one that has begun inside it.",
+		"If a separate transaction starts inside another, driver.HideOuterTransactions leaves the inner one in the context, so writes " +
+			"still join it and roll back with it.",
 		needs{declaresExactlyOnce, not(declaresSingleWriter)}, hidingKeepsInnerTransaction,
 	},
 	{
 		"hiding/found-transaction-is-joined",
-		"FindTransaction sets driver.TransactionKey only in a transaction of the application, and Transact joins that transaction.",
+		"FindTransaction sets driver.TransactionKey only if the context carries a transaction that the application began, and Transact " +
+			"then joins that transaction and commits or rolls back with it.",
 		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionIsJoined,
 	},
 	{
 		"hiding/found-transaction-is-hidden",
-		"After FindTransaction and driver.HideTransactions, the transaction of the application is neither found nor written in.",
+		"Once driver.HideTransactions hides an application transaction that FindTransaction found, FindTransaction no longer finds " +
+			"it, and writes don't join it.",
 		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionCanBeHidden,
 	},
 }

@@ -13,7 +13,8 @@ import (
 var inputCases = []testCase{
 	{
 		"inputs/largest-is-kept-whole",
-		"The largest input that the engine sends is returned byte for byte, whichever call stored or rewrote its record.",
+		"Unfinished returns an Input of idem.MaxResumableInput bytes (or MaxOutcome, if that's smaller) unchanged after Claim, Renew, " +
+			"Release, Resolve, or Schedule writes its record.",
 		needs{declaresAtLeastOnce, isResumer}, largestInputIsKeptWhole,
 	},
 }

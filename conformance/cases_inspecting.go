@@ -13,39 +13,41 @@ import (
 var inspectingCases = []testCase{
 	{
 		"inspecting/shows-the-record-as-it-is-now",
-		"Inspect returns each record as it is now by the store's clock, with everything that its claim and its completion stored.",
+		"Inspect reports whether a record is claimed, completed, released, or uncertain, along with stored details such as its " +
+			"Fence, Attempt, and any outcome.",
 		needs{declaresLeases, isInspector}, inspectShowsCurrentRecord,
 	},
 	{
 		"inspecting/shows-lapses",
-		"After the lease has expired, Inspect returns StateClaimed with LeaseLeft 0 for an AtLeastOnce record, and " +
+		"Once a lease expires, Inspect reports a LeaseLeft of zero, with StateClaimed for an AtLeastOnce record and " +
 			"StateUncertain for an AtMostOnce record.",
 		needs{isInspector, declaresAtLeastOnce, declaresAtMostOnce}, inspectShowsExpiredLeases,
 	},
 	{
 		"inspecting/shows-expiry",
-		"After the retention of a record, Inspect returns StateExpired until its tombstone is over, and then no record.",
+		"Once an outcome expires, Inspect returns StateExpired without the outcome if the key has a tombstone, and otherwise finds no record.",
 		needs{declaresLeases, isInspector}, inspectShowsExpiredRetention,
 	},
 	{
 		"inspecting/changes-nothing",
-		"Inspect changes nothing.",
+		"Inspect doesn't change the record that it reads.",
 		needs{declaresLeases, isInspector}, inspectChangesNothing,
 	},
 	{
 		"inspecting/lists-every-record",
-		"List returns all records of a scope page by page, each at least once, and those of all scopes if none is given;" +
-			" KeySpace leaves out none of that key space.",
+		"Paging through List returns every record in the given Scope, or in all scopes if Scope is empty, and filtering by KeySpace " +
+			"doesn't omit any record in that key space.",
 		needs{declaresLeases, isLister}, listsEveryRecord,
 	},
 	{
 		"inspecting/lists-by-state",
-		"List with a state returns the records that are in this state now, and no others; SkipCompleted leaves out only completed records.",
+		"With ListParams.State set, List returns exactly the records that are currently in that state, and with SkipCompleted, it " +
+			"still returns every record that isn't completed.",
 		needs{declaresLeases, isLister}, listsByState,
 	},
 	{
 		"inspecting/limit-is-above-zero",
-		"List with a limit below 1 is ErrInvalid.",
+		"List returns ErrInvalid if Limit is less than 1.",
 		needs{isLister}, listLimitIsChecked,
 	},
 }

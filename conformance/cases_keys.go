@@ -11,22 +11,23 @@ import (
 var keyCases = []testCase{
 	{
 		"keys/bytes-distinguish",
-		"Keys with different bytes have different records, even if they differ only in case, accents, blanks, NUL or invalid UTF-8.",
+		"Keys are compared byte for byte, so they have separate records even if they differ only in case, accents, " +
+			"whitespace, NUL bytes, or invalid UTF-8.",
 		needs{declaresLeases}, keysAreComparedByteWise,
 	},
 	{
 		"keys/every-byte-distinguishes",
-		"Each of the 256 byte values makes another key, at the start, in the middle and at the end.",
+		"A key's ID can have any of the 256 byte values at its start, middle, or end, and each value produces a separate record.",
 		needs{declaresLeases}, everyByteValueMakesNewKey,
 	},
 	{
 		"keys/scope-and-id-stay-apart",
-		"Keys with different scopes and IDs have different records, even if scope and ID read the same when they are joined.",
+		"Two keys have separate records even if joining their Scope and ID produces the same string, as with (ab, c) and (a, bc).",
 		needs{declaresLeases}, scopeAndIDDoNotCollide,
 	},
 	{
 		"keys/long-ones-are-whole",
-		"Keys with MaxKeyPart bytes in both parts are accepted, and are different even if only the last byte differs.",
+		"A key's Scope and ID can each be MaxKeyPart bytes long, and two such keys have separate records even if only the last byte differs.",
 		needs{declaresLeases}, longKeysAreNotTruncated,
 	},
 }

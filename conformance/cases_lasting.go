@@ -13,57 +13,67 @@ import (
 var lastingCases = []testCase{
 	{
 		"lasting/leases",
-		"A lease of minutes or years lasts until its end, whichever claim or renewal set it, and no purge deletes its record.",
+		"A lease set by Claim or Renew blocks other claims for its full length, whether that's minutes or years, even if Purge runs.",
 		needs{declaresLeases, harnessCanAdvanceClock}, playStories(leaseStories),
 	},
 	{
 		"lasting/crashed-calls",
-		"After a crash, a key that can be taken over keeps its generation for the retention and the tombstone of its last claim.",
+		"After an AtLeastOnce owner crashes, the key keeps its Generation for the sum of the last claim's Lease, Retention, and " +
+			"Tombstone, and for at least FenceMemory after the lease ends.",
 		needs{declaresAtLeastOnce, harnessCanAdvanceClock}, playStories(crashStories),
 	},
 	{
 		"lasting/released-keys",
-		"A released key keeps its generation for as long as Release or Resolve asked, from FenceMemory to forever.",
+		"A released key keeps its Generation for the Keep passed to Release or the Retention passed with ResolveNotRun, even if that's " +
+			"decades, and for at least FenceMemory.",
 		needs{declaresLeases, harnessCanAdvanceClock}, playStories(releaseStories),
 	},
 	{
 		"lasting/outcomes",
-		"An outcome is replayed until its retention ends, from minutes to forever, whatever happened to the key before.",
+		"An outcome stored by Complete is replayed for its full retention period, whether that's minutes or decades, even if the key's " +
+			"earlier record was due to expire sooner.",
 		needs{declaresLeases, harnessCanAdvanceClock}, playStories(outcomeStories),
 	},
 	{
 		"lasting/resolved-outcomes",
-		"An outcome that Resolve stored or retained is replayed until its new retention ends.",
+		"An outcome stored by ResolveCompleted or extended by ResolveRetain is replayed for its full retention period, " +
+			"whether that's minutes or decades.",
 		needs{declaresLeases, isResolver, harnessCanAdvanceClock}, playStories(resolvedOutcomeStories),
 	},
 	{
 		"lasting/committed-outcomes",
-		"An outcome and a tombstone that Transact committed last until their end, whatever happened to the key before.",
+		"An outcome committed by Transact is replayed for its full retention period, even if the key's earlier record was due to " +
+			"expire sooner, and its tombstone doesn't expire early either.",
 		needs{declaresExactlyOnce, harnessCanAdvanceClock}, playStories(transactionStories),
 	},
 	{
 		"lasting/unknown-outcomes",
-		"A key stays uncertain until its retention ends, whether its owner crashed, its owner said so, or an operator gave up.",
+		"Claim returns DecisionUncertain for an uncertain record's full retention period, whether the record came from an expired " +
+			"AtMostOnce lease, Complete with StateUncertain, or ResolveGiveUp.",
 		needs{declaresAtMostOnce, harnessCanAdvanceClock}, playStories(uncertaintyStories),
 	},
 	{
 		"lasting/tombstones",
-		"A tombstone of minutes or years, or one that is kept forever, lasts until its end, whichever call wrote it.",
+		"A tombstone requested through Claim, Complete, or Resolve makes claims return DecisionExpired for its full length, " +
+			"whether that's minutes or decades.",
 		needs{declaresLeases, declaresTombstone, harnessCanAdvanceClock}, playStories(tombstoneStories),
 	},
 	{
 		"lasting/unfinished-calls",
-		"An unfinished call keeps its input and its fingerprint for decades, whichever call left it unfinished.",
+		"Unfinished keeps listing an interrupted call with its Input, and claims with a different fingerprint are refused, for decades " +
+			"or, if the record is uncertain, for its retention period.",
 		needs{declaresAtLeastOnce, isResumer, harnessCanAdvanceClock}, playStories(unfinishedStories),
 	},
 	{
 		"lasting/jobs",
-		"A job that Schedule stored keeps its input and its fingerprint for decades, whatever happened to the key before.",
+		"Decades after Schedule stores a job that never runs, Unfinished still lists it with its Input, and claims with a different " +
+			"fingerprint are refused, even if the key had an earlier record.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler, harnessCanAdvanceClock}, playStories(jobStories),
 	},
 	{
 		"lasting/steps",
-		"A finished step lasts for as long as its key can run again, in whichever state, and at least for its own retention.",
+		"A finished step is replayed for at least its own retention period, and beyond that for as long as its parent key's record is " +
+			"claimed, released, or uncertain.",
 		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, playStories(stepStories),
 	},
 }

@@ -12,20 +12,20 @@ import (
 var lateOwnerCases = []testCase{
 	{
 		"contention/late-completion-or-takeover",
-		"If an owner whose lease has expired completes its claim while others claim the key, either it succeeds and they get " +
-			"the outcome, or one of them takes over and it gets ErrLost.",
+		"If an owner calls Complete after its AtLeastOnce lease expires while other callers claim the key, either Complete succeeds or " +
+			"exactly one claim is granted, but not both.",
 		needs{declaresAtLeastOnce}, lateCompleteRacesWithTakeover,
 	},
 	{
 		"contention/late-renewal-or-takeover",
-		"If an owner whose lease has expired renews its claim while others claim the key, either it succeeds and they get " +
-			"DecisionInFlight, or one of them takes over and it gets ErrLost.",
+		"If an owner calls Renew after its AtLeastOnce lease expires while other callers claim the key, either Renew succeeds and no " +
+			"claim is granted, or Renew returns ErrLost and exactly one is granted.",
 		needs{declaresAtLeastOnce}, lateRenewRacesWithTakeover,
 	},
 	{
 		"contention/late-release-or-takeover",
-		"If an owner whose lease has expired releases its claim while others claim the key, at most one of them is granted the " +
-			"key, and the release does not take it away again.",
+		"If an owner calls Release after its AtLeastOnce lease expires while other callers claim the key, at most one claim is " +
+			"granted, and the release doesn't undo it.",
 		needs{declaresAtLeastOnce}, lateReleaseRacesWithTakeover,
 	},
 }

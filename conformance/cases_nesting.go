@@ -10,47 +10,49 @@ import (
 var nestingCases = []testCase{
 	{
 		"nesting/inner-joins-the-outer",
-		"Transact in the context of another transaction of the store joins it, returns Joined, and is committed together with it.",
+		"A Transact call nested in another on the same store joins the outer transaction and sets Claim.Joined, and both calls' " +
+			"writes and outcomes are committed.",
 		needs{declaresExactlyOnce}, innerTransactionJoinsOuter,
 	},
 	{
 		"nesting/inner-failure-rolls-back-the-inner",
-		"If the fn of a joined transaction fails, only its own effect and claim are rolled back, its error is returned " +
-			"unchanged, and the outer transaction continues.",
+		"If a nested Transact call's function fails, that call rolls back only its own writes and claim and returns the error " +
+			"unchanged, so the outer transaction can still commit.",
 		needs{declaresExactlyOnce, hasSavepoints}, innerFailureRollsBackOnlyInner,
 	},
 	{
 		"nesting/inner-failure-fails-the-whole",
-		"With NoSavepoints, nothing is committed after the fn of a joined transaction has failed or panicked, even if the " +
-			"outer fn ignores that and goes on writing.",
+		"With NoSavepoints, if a nested Transact call's function fails or panics, the outer Transact fails and commits nothing, even " +
+			"if its function ignores the failure and keeps writing.",
 		needs{declaresExactlyOnce, not(hasSavepoints)}, innerFailureRollsBackOuter,
 	},
 	{
 		"nesting/held-inner-key-commits-all-or-nothing",
-		"With NoSavepoints, a joined transaction whose key another one holds is DecisionInFlight, or else it and the outer " +
-			"one return ErrConflict and commit nothing.",
+		"With NoSavepoints, if another transaction holds a nested Transact call's key, either the nested call returns DecisionInFlight " +
+			"and the outer one commits, or both return ErrConflict and commit nothing.",
 		needs{declaresExactlyOnce, not(hasSavepoints), not(declaresSingleWriter)}, heldInnerKeyIsAllOrNothing,
 	},
 	{
 		"nesting/outer-failure-takes-the-inner-with-it",
-		"If the outer fn fails, a joined transaction that had succeeded is rolled back too.",
+		"If a nested Transact call succeeds but the outer function then fails, the nested call's writes and record are rolled back too.",
 		needs{declaresExactlyOnce}, outerFailureRollsBackInner,
 	},
 	{
 		"nesting/completed-inner-replays",
-		"A joined transaction of a completed key is DecisionCompleted and does not call fn.",
+		"If a nested Transact call's key is already completed, it returns DecisionCompleted without calling its function, and the " +
+			"outer transaction still commits.",
 		needs{declaresExactlyOnce}, innerTransactionReplays,
 	},
 	{
 		"nesting/claim-inside-is-refused-or-apart",
-		"A claim inside a transaction returns ErrNested at once if the driver is a SingleWriter, and otherwise is not a part " +
-			"of the transaction: others see it, and a rollback does not remove it.",
+		"Inside Transact, Claim immediately returns ErrNested if the driver declares SingleWriter, and otherwise runs outside the " +
+			"transaction, so other callers see the claim and a rollback doesn't undo it.",
 		needs{declaresExactlyOnce, declaresLeases}, claimInTxIsRefusedOrSeparate,
 	},
 	{
 		"nesting/hidden-transaction-is-not-joined",
-		"The context of fn carries the transaction under driver.TransactionKey, and if a context hides it, Transact returns " +
-			"ErrNested at once if the driver is a SingleWriter, and otherwise begins another transaction.",
+		"Transact stores its transaction under driver.TransactionKey, and once driver.HideTransactions hides it, a nested Transact " +
+			"starts a separate transaction, or returns ErrNested if the driver declares SingleWriter.",
 		needs{declaresExactlyOnce}, hiddenTransactionIsNotJoined,
 	},
 }

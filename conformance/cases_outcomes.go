@@ -14,27 +14,28 @@ import (
 var outcomeCases = []testCase{
 	{
 		"outcomes/are-exact-bytes",
-		"Outcomes are returned unchanged, whatever bytes they contain: NUL, invalid UTF-8, digits, null.",
+		"Outcomes are returned byte for byte, even if they contain NUL bytes or invalid UTF-8, or look like numbers or JSON.",
 		needs{declaresLeases}, outcomeBytesAreUnchanged,
 	},
 	{
 		"outcomes/large-ones-are-whole",
-		"Outcomes of about 64 KiB and of 1 MiB are returned unchanged.",
+		"Outcomes of about 64 KiB and of 1 MiB are returned unchanged, unless they exceed MaxOutcome.",
 		needs{declaresLeases}, largeOutcomesAreNotTruncated,
 	},
 	{
 		"outcomes/too-large-is-an-error",
-		"If an outcome is too large for the store, Complete returns ErrTooLarge, stores no part of it, and leaves the claim to its owner.",
+		"Given a 17 MiB outcome, Complete either stores all of it, or returns ErrTooLarge and leaves the key claimed so that its " +
+			"owner can store a smaller one.",
 		needs{declaresLeases}, oversizedOutcomeIsErrTooLarge,
 	},
 	{
 		"outcomes/limit-is-exact",
-		"An outcome of MaxOutcome bytes is stored, and one byte more is ErrTooLarge.",
+		"Complete stores an outcome of exactly MaxOutcome bytes, and returns ErrTooLarge for one that's a byte longer.",
 		needs{declaresLeases, declaresMaxOutcome}, maxOutcomeLimitIsExact,
 	},
 	{
 		"outcomes/fingerprints-are-exact-bytes",
-		"Fingerprints are returned unchanged and compared byte by byte.",
+		"Claim returns the stored fingerprint byte for byte, even if it contains NUL bytes, invalid UTF-8, or trailing spaces.",
 		needs{declaresLeases}, fingerprintBytesAreUnchanged,
 	},
 }

@@ -10,32 +10,33 @@ import (
 var ownerCases = []testCase{
 	{
 		"owners/duplicate-learns-who-ran-the-key",
-		"The claim of a key that is in flight or completed returns the Owner of the claim that led to it.",
+		"When Claim returns DecisionInFlight or DecisionCompleted, Owner identifies the caller that holds or completed the key.",
 		needs{declaresLeases}, duplicateLearnsTheOwner,
 	},
 	{
 		"owners/uncertain-key-says-who-ran-it",
-		"The claim of an uncertain key returns the Owner of the claim that led to it, whether that expired or was completed to uncertain.",
+		"When Claim returns DecisionUncertain, Owner identifies who ran the function, whether that run's lease expired or it stored StateUncertain.",
 		needs{declaresAtMostOnce}, uncertainKeyTellsTheOwner,
 	},
 	{
 		"owners/takeover-replaces-the-owner",
-		"A takeover replaces the Owner, even if the new claim has none.",
+		"A claim that takes over an expired lease replaces the stored Owner, even if its own Owner is empty.",
 		needs{declaresAtLeastOnce}, takeoverReplacesTheOwner,
 	},
 	{
 		"owners/text-is-unchanged",
-		"An Owner of MaxOwner bytes with quotes, line breaks and non-ASCII text is returned unchanged.",
+		"An Owner string of MaxOwner bytes is returned unchanged, even if it contains quotes, line breaks, and non-ASCII text.",
 		needs{declaresLeases}, ownerTextIsUnchanged,
 	},
 	{
 		"owners/records-show-their-owner",
-		"Inspect and List show the Owner of the last claim, but none for a released record.",
+		"Inspect and List return the claim's Owner for a claimed, completed, or uncertain record, and an empty Owner for a released one.",
 		needs{declaresLeases, isInspector}, recordsShowTheOwner,
 	},
 	{
 		"owners/transaction-stores-its-owner",
-		"A transaction stores the Owner of its claim, and while it runs, a duplicate gets that Owner or none.",
+		"Transact stores its claim's Owner in the committed record, and until then, a duplicate receives DecisionInFlight with " +
+			"either that Owner or an empty one.",
 		needs{declaresExactlyOnce, isInspector}, transactionStoresTheOwner,
 	},
 }

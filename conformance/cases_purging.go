@@ -13,28 +13,29 @@ import (
 var purgingCases = []testCase{
 	{
 		"purging/leaves-what-is-kept",
-		"Purge deletes no record too early: neither claims whose lease lasts nor uncertain, completed, expired or released records.",
+		"Purge doesn't delete active claims, unexpired outcomes or uncertain records, recently released keys, or claims " +
+			"whose lease only just expired.",
 		needs{declaresLeases, isPurger}, purgeKeepsRetainedRecords,
 	},
 	{
 		"purging/spares-fence-memory",
-		"Purge deletes no record earlier than FenceMemory after its last change.",
+		"Purge keeps an abandoned claim's record for at least FenceMemory after its lease expires, even if its Retention is zero.",
 		needs{declaresAtLeastOnce, isPurger, harnessCanAdvanceClock}, purgeWaitsForFenceMemory,
 	},
 	{
 		"purging/deletes-what-is-over",
-		"Unless the store deletes expired records itself, Purge does, up to Limit in each call, until a result below Limit says " +
-			"that there are no more.",
+		"Unless the store deletes expired records itself, Purge deletes up to Limit of them per call, and reports fewer than Limit " +
+			"only when it has no more to delete.",
 		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, purgeDeletesExpiredRecords,
 	},
 	{
 		"purging/races-with-claims",
-		"If claims and purges of an expired key run at the same time, exactly one claim is granted, and its record is not deleted.",
+		"If Purge runs while several callers claim a key whose outcome expired, exactly one claim is granted, and its owner can still complete it.",
 		needs{declaresLeases, isPurger}, purgeRacesWithClaims,
 	},
 	{
 		"purging/limit-is-above-zero",
-		"Purge with a limit below 1 is ErrInvalid.",
+		"Purge returns ErrInvalid if Limit is less than 1.",
 		needs{isPurger}, purgeLimitIsChecked,
 	},
 }

@@ -14,12 +14,12 @@ import (
 var purgingRaceCases = []testCase{
 	{
 		"purging/races-with-new-outcomes",
-		"A purge neither deletes nor erases an outcome that replaces an expired one while the purge runs.",
+		"If an expired key is claimed and completed again while Purge is running, the new outcome survives.",
 		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, purgeRacesWithNewOutcomes,
 	},
 	{
 		"purging/races-with-a-commit",
-		"A purge that begins while a transaction reuses an expired key doesn't delete the outcome that the transaction commits.",
+		"If Purge starts while a transaction is reusing an expired key, the outcome that the transaction commits survives.",
 		needs{declaresExactlyOnce, isPurger, harnessCanAdvanceClock}, purgeRacesWithCommit,
 	},
 }

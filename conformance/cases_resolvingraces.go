@@ -12,12 +12,13 @@ import (
 var resolvingRaceCases = []testCase{
 	{
 		"resolving/one-of-many-applies",
-		"Of many concurrent calls of Resolve with the fence of one uncertain record, through several handles, exactly one is applied.",
+		"When many callers concurrently resolve the same uncertain record with its current Fence, exactly one Resolve call is applied.",
 		needs{declaresAtMostOnce, isResolver}, oneConcurrentResolveApplies,
 	},
 	{
 		"resolving/late-owner-or-operator",
-		"If the owner of an AtMostOnce claim completes it after its lease has expired, while an operator resolves it, exactly one of them succeeds.",
+		"If an owner calls Complete after its AtMostOnce lease expires while someone else sends ResolveNotRun for the key, " +
+			"exactly one of the two takes effect.",
 		needs{declaresAtMostOnce, isResolver}, lateCompleteRacesWithResolve,
 	},
 }

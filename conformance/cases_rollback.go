@@ -13,53 +13,57 @@ import (
 var rollbackCases = []testCase{
 	{
 		"rollback/failure-rolls-everything-back",
-		"If fn fails, effect and claim are rolled back and fn's error is returned unchanged.",
+		"If the function passed to Transact fails, its writes and the claim are rolled back, and Transact returns its error unchanged.",
 		needs{declaresExactlyOnce}, failureRollsBack,
 	},
 	{
 		"rollback/panic-rolls-everything-back",
-		"If fn panics, effect and claim are rolled back and the panic goes on.",
+		"If the function passed to Transact panics, its writes and the claim are rolled back, and the panic reaches the caller.",
 		needs{declaresExactlyOnce}, panicRollsBack,
 	},
 	{
 		"rollback/goexit-rolls-everything-back",
-		"If fn calls runtime.Goexit, effect and claim are rolled back and the goroutine ends.",
+		"If the function passed to Transact calls runtime.Goexit, its writes and the claim are rolled back, and the calling goroutine exits.",
 		needs{declaresExactlyOnce}, goexitRollsBack,
 	},
 	{
 		"rollback/failed-completion-rolls-everything-back",
-		"If the completion that fn returns cannot be stored, effect and claim are rolled back.",
+		"If the function returns invalid CompleteParams, Transact rolls everything back and returns ErrInvalid, and if it returns " +
+			"valid ones with the wrong token, Transact commits the writes and outcome together or not at all.",
 		needs{declaresExactlyOnce}, failedCompletionRollsBack,
 	},
 	{
 		"rollback/cancellation-rolls-everything-back",
-		"If the context is cancelled while fn runs and fn returns its error, effect and claim are rolled back, and the store still works.",
+		"If the context is canceled during Transact and the function returns the context's error, its writes and the claim are rolled " +
+			"back, and a retry can commit.",
 		needs{declaresExactlyOnce}, cancellationRollsBack,
 	},
 	{
 		"rollback/late-cancellation-commits-all-or-nothing",
-		"If the context is cancelled while fn runs, but fn succeeds, effect and outcome are committed together or not at all.",
+		"If the context is canceled just after the function succeeds, Transact commits its writes and outcome together or not at all, " +
+			"and returns either nil or ErrUnknown if it committed.",
 		needs{declaresExactlyOnce}, lateCancelIsAllOrNothing,
 	},
 	{
 		"rollback/cut-connection-commits-all-or-nothing",
-		"If the connection breaks while fn runs, repeating Transact with the same token leads to exactly one effect.",
+		"If the connection breaks while the function is running and Transact is retried with the same token, the function's " +
+			"writes are committed exactly once.",
 		needs{declaresExactlyOnce, harnessHasInterrupt}, brokenConnectionCommitsOnce,
 	},
 	{
 		"rollback/cut-commit-is-told-as-it-is",
-		"If the connection breaks during the commit, Transact succeeds only if the transaction was committed, and returns " +
-			"ErrUnknown unless it was certainly rolled back.",
+		"If the connection breaks during the commit, Transact returns nil only if the transaction committed, and an error other than " +
+			"ErrUnknown only if it didn't.",
 		needs{declaresExactlyOnce, harnessHasInterrupt}, brokenCommitReportsTrueStatus,
 	},
 	{
 		"rollback/earlier-record-stays",
-		"A transaction that fails does not change the record that existed before it.",
+		"If Transact claims a previously released key and then rolls back, the record keeps its Generation and Attempt.",
 		needs{declaresExactlyOnce, declaresLeases}, rollbackKeepsEarlierRecord,
 	},
 	{
 		"rollback/cancelled-before-it-begins",
-		"If its context is cancelled before it begins, Transact does not call fn and returns the error of the context.",
+		"Given a context that's already canceled, Transact returns an error that wraps context.Canceled without calling the function.",
 		needs{declaresExactlyOnce}, cancelledTransactSkipsFunc,
 	},
 }

@@ -11,27 +11,29 @@ import (
 var schedulingCases = []testCase{
 	{
 		"scheduling/commit-makes-the-key-unfinished",
-		"A key that Schedule has stored is unfinished only after the commit, and its first claim is attempt 1.",
+		"Unfinished lists a key stored by Schedule only once the transaction commits, and the key's first claim has Attempt set to 1.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, scheduleTakesEffectAtCommit,
 	},
 	{
 		"scheduling/rollback-stores-nothing",
-		"After a rollback, a key that Schedule has stored is free.",
+		"If a transaction calls Schedule and then rolls back, Unfinished doesn't list the scheduled key, and the key can still be claimed.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, rollbackSchedulesNothing,
 	},
 	{
 		"scheduling/keeps-an-outcome-and-an-input",
-		"Schedule does not change a key that has an outcome or another input, and the transaction can still commit.",
+		"With SameInput set, Schedule returns DecisionCompleted for a completed key and DecisionInFlight for a key with a different " +
+			"Input, without overwriting either or preventing the commit.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, declaresFirstInput, isScheduler}, scheduleKeepsRecords,
 	},
 	{
 		"scheduling/needs-a-transaction",
-		"Without a transaction, Schedule returns ErrInvalid and stores nothing.",
+		"Outside a transaction, Schedule returns ErrInvalid and doesn't schedule the key.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, scheduleNeedsTransaction,
 	},
 	{
 		"scheduling/savepoint-undoes-only-its-own-keys",
-		"The rollback of a nested call undoes what was scheduled with its context, and not what another goroutine has scheduled meanwhile.",
+		"When a nested Transact call rolls back, it undoes its own Schedule calls, but not those that another goroutine made in the " +
+			"outer transaction in the meantime.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler, hasSavepoints}, savepointUndoesItsOwnKeys,
 	},
 }

@@ -11,52 +11,52 @@ import (
 var claimEndCases = []testCase{
 	{
 		"settling/completing-twice-keeps-the-first-outcome",
-		"A second completion with the same token succeeds with Already and changes nothing.",
+		"Calling Complete again with the same token succeeds with Already set, and keeps the first outcome and its retention period.",
 		needs{declaresLeases}, secondCompleteChangesNothing,
 	},
 	{
 		"settling/releasing-twice-succeeds",
-		"A second release with the same token succeeds.",
+		"Calling Release again with the same token succeeds.",
 		needs{declaresLeases}, secondReleaseSucceeds,
 	},
 	{
 		"settling/completed-claim-cannot-be-renewed-or-released",
-		"Once the record is completed, Renew and Release with the owner's token are ErrLost and change nothing.",
+		"After Complete, calling Renew or Release with the same token returns ErrLost and changes nothing.",
 		needs{declaresLeases}, completedClaimIsFinal,
 	},
 	{
 		"settling/released-claim-cannot-be-completed-or-renewed",
-		"After a release, Complete and Renew with the same token return ErrLost, even if another claim holds the key.",
+		"After Release, calling Complete or Renew with the same token returns ErrLost, and so does Release once another caller claims the key.",
 		needs{declaresLeases}, releasedClaimIsFinal,
 	},
 	{
 		"settling/absent-record-is-lost",
-		"Complete, Release and Renew of a key without a record are ErrLost and create nothing.",
+		"If a key has no record, Complete, Release, and Renew return ErrLost and don't create one.",
 		needs{declaresLeases}, missingRecordIsErrLost,
 	},
 	{
 		"settling/stranger-changes-nothing",
-		"Complete, Release and Renew with a token that does not hold the key are ErrLost and leave the record as it is.",
+		"Given a token that isn't the owner's, Complete, Release, and Renew return ErrLost and leave the record unchanged.",
 		needs{declaresLeases}, wrongTokenChangesNothing,
 	},
 	{
 		"settling/renew-never-shortens",
-		"Renew extends the lease to at least the given time from now on, and never shortens it.",
+		"Renew extends a lease to the given duration from now, but doesn't shorten a lease that already has more time left.",
 		needs{declaresLeases}, renewNeverShortens,
 	},
 	{
 		"settling/second-claim-is-renewed-like-the-first",
-		"The lease of a claim that follows a release can be renewed like any other.",
+		"If a key is released and claimed again, the new owner can extend its lease with Renew.",
 		needs{declaresLeases}, secondClaimIsRenewed,
 	},
 	{
 		"settling/any-handle-settles",
-		"The owner can renew, complete and release its claim through every handle of the store.",
+		"An owner can renew, release, or complete its claim through a different handle from the one that granted it.",
 		needs{declaresLeases}, anyHandleEndsClaim,
 	},
 	{
 		"settling/broken-parameters-are-refused",
-		"Complete, Release and Renew with invalid parameters return ErrInvalid and change nothing.",
+		"Given invalid parameters, Complete, Release, and Renew return ErrInvalid and change nothing.",
 		needs{declaresLeases}, invalidClaimEndIsRefused,
 	},
 }

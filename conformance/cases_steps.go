@@ -12,27 +12,30 @@ import (
 var stepCases = []testCase{
 	{
 		"steps/live-as-long-as-their-key",
-		"A finished step outlives its retention, and every purge, while its key has no outcome.",
+		"While a step's parent key has no outcome, the finished step is still replayed after its own retention period ends, even if Purge runs.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper}, stepsOutliveTheirRetention,
 	},
 	{
 		"steps/go-away-after-their-key",
-		"Purge, or the store itself, deletes the steps of a key that was completed, has expired or was forgotten.",
+		"Once a step's retention period ends and its parent key is completed, expired, or forgotten, either Purge or the store " +
+			"itself eventually deletes the step.",
 		needs{declaresAtLeastOnce, isStepKeeper, isResolver, isPurger, harnessCanAdvanceClock}, purgeDeletesStepsOfEndedKey,
 	},
 	{
 		"steps/are-listed",
-		"Steps returns the finished steps of one generation of one key, each of them once.",
+		"Steps returns each finished step for the given key and Generation exactly once, and none from other keys or generations.",
 		needs{declaresAtLeastOnce, isStepKeeper}, stepsAreListed,
 	},
 	{
 		"steps/reserve-the-key-for-their-request",
-		"A key with a finished step is never granted to a claim with another fingerprint.",
+		"If a key has a finished step in its current Generation, a claim with a different fingerprint returns DecisionInFlight, even " +
+			"more than FenceMemory after the key was released or its lease expired.",
 		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, stepsReserveTheKey,
 	},
 	{
 		"steps/are-kept-only-if-every-claim-says-so",
-		"StepsKept survives every ending without an outcome, and is false from the first claim without KeepSteps on.",
+		"While every claim on a key sets KeepSteps, StepsKept stays true through an expired lease, a release, or ResolveNotRun, but " +
+			"once a claim omits KeepSteps, it's false for that claim and the next.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper, isResolver}, stepsKeptNeedsEveryClaim,
 	},
 }

@@ -10,12 +10,14 @@ import (
 var wrapperCases = []testCase{
 	{
 		"wrappers/prefixed-keys-are-the-same-records",
-		"Through a wrapper that changes keys, claims, Inspect and Resolve see the same records, which are separate from those of the driver itself.",
+		"If the driver is wrapped to add a prefix to every key, Claim, Inspect, and Resolve all use the prefixed key's record and " +
+			"leave the unprefixed key's record alone.",
 		needs{declaresLeases, isInspector, isResolver}, prefixedCallsShareRecords,
 	},
 	{
 		"wrappers/prefixed-transactions-are-the-same-records",
-		"Through a wrapper that changes keys, transactions and claims see the same records.",
+		"If the driver is wrapped to add a prefix to every key, Claim finds the record that Transact committed through the wrapper, " +
+			"and the unprefixed key stays unclaimed.",
 		needs{declaresExactlyOnce, declaresLeases}, prefixedTransactsShareRecords,
 	},
 }
