@@ -29,7 +29,12 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	}
 	switch {
 	case !r.CompletedAt.IsZero():
-		add("run", "ran for %s", r.CompletedAt.Sub(r.ClaimedAt))
+		// An operator can record an outcome long after the run, and the record keeps only that time.
+		label := "outcome recorded after %s"
+		if r.Status == admin.Unknown {
+			label = "ran for %s"
+		}
+		add("run", label, r.CompletedAt.Sub(r.ClaimedAt))
 		add("since", string(r.Status)+" for %s", now.Sub(r.CompletedAt))
 	case r.Status == admin.Running:
 		add("run", "running for %s", now.Sub(r.ClaimedAt))

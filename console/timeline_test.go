@@ -23,13 +23,16 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 		pages, err := console.New(d)
 		testenv.Must(t, err)
 		lose(t, op, "lost")
+		lose(t, op, "settled")
 		_, err = d.Claim(t.Context(), driver.ClaimParams{
 			Key: driver.Key{Scope: "payments", ID: "running"}, Token: driver.Token{1}, Format: 1, Guarantee: driver.AtLeastOnce,
 			Lease: 3 * time.Hour, OnLapse: driver.TakeOver, Retention: time.Hour,
 		})
 		testenv.Must(t, err)
 		time.Sleep(2 * time.Hour)
+		testenv.Must(t, op.Resolve(t.Context(), "settled", idem.Succeeded("ch_9")))
 		for key, says := range map[string][]string{
+			"settled": {"outcome recorded after 2 hours", "succeeded for 0s"},
 			"lost":    {"ran for 0s", "unknown for 2 hours", "kept forever"},
 			"running": {"running for 2 hours", "lease expires in 1 hour"},
 		} {
