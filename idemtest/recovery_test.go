@@ -154,3 +154,48 @@ func TestDifferingReplayIsFoundDespiteASecondFault(t *testing.T) {
 	wantVerdict(t, failingIn(4), outage, differs)    // the retry after the outage
 	wantVerdict(t, failingIn(3), duplicate, differs) // a duplicate explains no error
 }
+
+func TestAdviceForALostEffectNamesWhatAResumableCallStillLacks(t *testing.T) {
+	t.Parallel()
+	// Each row follows the advice of the one before it.
+	for _, tc := range []struct {
+		resumable, resumes, beginsWithStep bool
+		advice                             string
+	}{
+		{advice: "use idem.Resumable"},
+		{resumable: true, advice: "call Process.Resume"},
+		{resumable: true, resumes: true, advice: "with a step that has no effect"},
+		{resumable: true, resumes: true, beginsWithStep: true},
+	} {
+		c, err := newConfig(func(p *Process) Call {
+			charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", After("charge"), Keyed())
+			payments := quietOperation(p, "payments", idem.AtLeastOnce)
+			var opts []idem.WrapOption
+			if tc.resumable {
+				opts = append(opts, idem.Resumable())
+			}
+			if tc.resumes {
+				p.Resume(payments)
+			}
+			pay, err := idem.Wrap(payments, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
+				if tc.beginsWithStep {
+					if _, err := idem.Step(ctx, "begin", func(context.Context) (bool, error) { return true, nil }); err != nil {
+						return "", err
+					}
+				}
+				if _, err := step(ctx, charge); err != nil {
+					return "", err
+				}
+				return step(ctx, ship)
+			}, opts...)
+			p.Must(err)
+			return Func(func(ctx context.Context) (string, error) { return pay(ctx, "order-7") })
+		}, nil)
+		testenv.Must(t, err)
+
+		report := c.runSchedule(t, faultSchedule{first: faultInjection{Timeout, "after charge"}, clientNeverRetries: true}).failureReport()
+		if !strings.Contains(report, tc.advice) || tc.advice == "" && report != "" {
+			t.Errorf("%+v: got the report\n%s", tc, report)
+		}
+	}
+}
