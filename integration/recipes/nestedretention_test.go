@@ -1,0 +1,123 @@
+package recipes_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemevent"
+)
+
+type orderFunc = func(ctx context.Context, order string) error
+
+// nestedWork has the ways in which a job can charge an order under another operation, and then ship it.
+var nestedWork = map[string]func(nested *idem.Operation, charge, ship orderFunc) orderFunc{
+	"call": func(nested *idem.Operation, charge, ship orderFunc) orderFunc {
+		return inSequence(nestedCall(nested, charge), ship)
+	},
+	"call in a step": func(nested *idem.Operation, charge, ship orderFunc) orderFunc {
+		return inSequence(func(ctx context.Context, order string) error {
+			return testenv.ErrorOf(idem.Step(ctx, "charge", func(ctx context.Context) (bool, error) {
+				return true, nestedCall(nested, charge)(ctx, order)
+			}))
+		}, ship)
+	},
+	"job": func(nested *idem.Operation, charge, ship orderFunc) orderFunc {
+		return inSequence(must(idem.Later(nested, "charge", orderAsKey, charge)), ship)
+	},
+	"listener": func(nested *idem.Operation, charge, ship orderFunc) orderFunc {
+		events := must(idemevent.NewDispatcher(nested, idemevent.WithKey(orderAsKey)))
+		must(events, events.Listen("charge", charge))
+		must(events, events.Listen("ship", ship))
+		return events.Dispatch
+	},
+}
+
+func nestedCall(op *idem.Operation, fn orderFunc) orderFunc {
+	return func(ctx context.Context, order string) error {
+		return idem.Do(ctx, order, func(ctx context.Context) error { return fn(ctx, order) }, idem.On(op))
+	}
+}
+
+func inSequence(first, second orderFunc) orderFunc {
+	return func(ctx context.Context, order string) error {
+		if err := first(ctx, order); err != nil {
+			return err
+		}
+		return second(ctx, order)
+	}
+}
+
+// A warehouseOutage keeps a job from shipping its order until a given time.
+type warehouseOutage struct {
+	store              driver.Driver
+	ends               time.Time
+	charges, shipments atomic.Int64
+}
+
+// serve starts a version of the service, receives the order, and retries its job every hour for the given time.
+func (o *warehouseOutage) serve(t *testing.T, work string, d time.Duration, nestedOpts ...idem.OperationOption) {
+	t.Helper()
+	quiet := idem.WithLogger(new(testenv.Log).Logger())
+	orders := stores.Operation(t, "orders", o.store, idem.AtLeastOnce, quiet)
+	nested := stores.Operation(t, "payments", o.store, idem.AtLeastOnce, append(nestedOpts, quiet)...)
+
+	charge := func(context.Context, string) error {
+		o.charges.Add(1)
+		return nil
+	}
+	ship := func(context.Context, string) error {
+		if time.Now().Before(o.ends) {
+			return errTimeout
+		}
+		o.shipments.Add(1)
+		return nil
+	}
+	fulfill := must(idem.Later(orders, "fulfill", orderAsKey, nestedWork[work](nested, charge, ship)))
+	testenv.Must(t, fulfill(t.Context(), "order-7"))
+
+	for range d / time.Hour {
+		time.Sleep(time.Hour)
+		testenv.Must(t, orders.ResumeOnce(t.Context()))
+		synctest.Wait()
+	}
+}
+
+func TestNestedWorkRepeatsDailyUnlessItsRetentionOutlastsTheOutage(t *testing.T) {
+	t.Parallel()
+	const outageLasts = 10 * 24 * time.Hour
+	long := []idem.OperationOption{idem.WithRetention(3 * outageLasts)}
+
+	for name, tc := range map[string]struct {
+		firstHours, afterward []idem.OperationOption
+		wantCharges           int64
+	}{
+		"default retention":        {nil, nil, 11},
+		"long retention":           {long, long, 1},
+		"raised during the outage": {nil, long, 2},
+	} {
+		for work := range nestedWork {
+			t.Run(name+"/"+work, func(t *testing.T) {
+				t.Parallel()
+				synctest.Test(t, func(t *testing.T) {
+					o := &warehouseOutage{store: stores.Memory(t), ends: time.Now().Add(outageLasts)}
+					o.serve(t, work, 6*time.Hour, tc.firstHours...)
+					o.serve(t, work, outageLasts, tc.afterward...)
+
+					wantCharges := tc.wantCharges
+					if work == "call in a step" {
+						wantCharges = 1
+					}
+					expect(t, "charges", o.charges.Load(), wantCharges)
+					expect(t, "shipments", o.shipments.Load(), 1)
+				})
+			})
+		}
+	}
+}
