@@ -48,8 +48,8 @@ var lastingCases = []testCase{
 	},
 	{
 		"lasting/unknown-outcomes",
-		"Claim returns DecisionUncertain for an uncertain record's full retention period, whether the record came from an expired " +
-			"AtMostOnce lease, Complete with StateUncertain, or ResolveGiveUp.",
+		"Claim returns DecisionUncertain for the full retention period after an AtMostOnce lease expires or Complete stores " +
+			"StateUncertain, and indefinitely after ResolveGiveUp.",
 		needs{declaresAtMostOnce, harnessCanAdvanceClock}, playStories(uncertaintyStories),
 	},
 	{
@@ -60,8 +60,8 @@ var lastingCases = []testCase{
 	},
 	{
 		"lasting/unfinished-calls",
-		"Unfinished keeps listing an interrupted call with its Input, and claims with a different fingerprint are refused, for decades " +
-			"or, if the record is uncertain, for its retention period.",
+		"An interrupted call that has an Input doesn't expire unless it's uncertain and its retention period ends, so Unfinished keeps " +
+			"listing it, and claims with a different fingerprint are refused.",
 		needs{declaresAtLeastOnce, isResumer, harnessCanAdvanceClock}, playStories(unfinishedStories),
 	},
 	{

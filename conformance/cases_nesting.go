@@ -22,8 +22,8 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/inner-failure-fails-the-whole",
-		"With NoSavepoints, if a nested Transact call's function fails or panics, the outer Transact fails and commits nothing, even " +
-			"if its function ignores the failure and keeps writing.",
+		"With NoSavepoints, if a nested Transact call's function fails or panics, the outer Transact commits nothing and returns an error " +
+			"that idem doesn't retry, even if its function ignores the failure and keeps writing.",
 		needs{declaresExactlyOnce, not(hasSavepoints)}, innerFailureRollsBackOuter,
 	},
 	{
@@ -45,8 +45,8 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/claim-inside-is-refused-or-apart",
-		"Inside Transact, Claim immediately returns ErrNested if the driver declares SingleWriter, and otherwise runs outside the " +
-			"transaction, so other callers see the claim and a rollback doesn't undo it.",
+		"Inside Transact, Claim immediately returns ErrNested if the driver declares SingleWriter, and otherwise Claim and Complete run " +
+			"outside the transaction, so other callers see their changes and a rollback doesn't undo them.",
 		needs{declaresExactlyOnce, declaresLeases}, claimInTxIsRefusedOrSeparate,
 	},
 	{

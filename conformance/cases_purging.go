@@ -13,8 +13,8 @@ import (
 var purgingCases = []testCase{
 	{
 		"purging/leaves-what-is-kept",
-		"Purge doesn't delete active claims, unexpired outcomes or uncertain records, recently released keys, or claims " +
-			"whose lease only just expired.",
+		"Purge doesn't delete active claims, completed or uncertain records that haven't expired, or keys whose release or lease expiry " +
+			"was less than FenceMemory ago.",
 		needs{declaresLeases, isPurger}, purgeKeepsRetainedRecords,
 	},
 	{

@@ -28,8 +28,8 @@ var rollbackCases = []testCase{
 	},
 	{
 		"rollback/failed-completion-rolls-everything-back",
-		"If the function returns invalid CompleteParams, Transact rolls everything back and returns ErrInvalid, and if it returns " +
-			"valid ones with the wrong token, Transact commits the writes and outcome together or not at all.",
+		"Transact rolls back and returns ErrInvalid if the function's CompleteParams fail Validate, and although it may accept or reject " +
+			"a wrong token in them, it never commits the writes without the outcome.",
 		needs{declaresExactlyOnce}, failedCompletionRollsBack,
 	},
 	{
@@ -40,8 +40,8 @@ var rollbackCases = []testCase{
 	},
 	{
 		"rollback/late-cancellation-commits-all-or-nothing",
-		"If the context is canceled just after the function succeeds, Transact commits its writes and outcome together or not at all, " +
-			"and returns either nil or ErrUnknown if it committed.",
+		"If the context is canceled just after the function succeeds, Transact either commits the writes and outcome and returns nil or " +
+			"ErrUnknown, or commits neither and returns an error.",
 		needs{declaresExactlyOnce}, lateCancelIsAllOrNothing,
 	},
 	{

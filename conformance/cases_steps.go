@@ -12,7 +12,8 @@ import (
 var stepCases = []testCase{
 	{
 		"steps/live-as-long-as-their-key",
-		"While a step's parent key has no outcome, the finished step is still replayed after its own retention period ends, even if Purge runs.",
+		"While a step's parent key is claimed or uncertain, the finished step is still replayed after its own retention period ends, even " +
+			"if Purge runs.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper}, stepsOutliveTheirRetention,
 	},
 	{
