@@ -15,7 +15,7 @@ import (
 // timelineSpan is one segment of a record's timeline bar.
 type timelineSpan struct {
 	Kind     string  // the CSS class: "run", "since", or "left"
-	Text     string  // for example "ran for 2 minutes"
+	Text     string  // for example "running for 2 minutes"
 	X, Width float64 // percentages of the bar's width
 }
 
@@ -29,10 +29,10 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	}
 	switch {
 	case !r.CompletedAt.IsZero():
-		// An operator can record an outcome long after the run, and the record keeps only that time.
+		// This isn't always how long the function ran, because an operator or Resume may end the call days later.
 		label := "outcome recorded after %s"
 		if r.Status == admin.Unknown {
-			label = "ran for %s"
+			label = "became unknown after %s"
 		}
 		add("run", label, r.CompletedAt.Sub(r.ClaimedAt))
 		add("since", string(r.Status)+" for %s", now.Sub(r.CompletedAt))

@@ -33,7 +33,7 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 		testenv.Must(t, op.Resolve(t.Context(), "settled", idem.Succeeded("ch_9")))
 		for key, says := range map[string][]string{
 			"settled": {"outcome recorded after 2 hours", "succeeded for 0s"},
-			"lost":    {"ran for 0s", "unknown for 2 hours", "kept forever"},
+			"lost":    {"became unknown after 0s", "unknown for 2 hours", "kept forever"},
 			"running": {"running for 2 hours", "lease expires in 1 hour"},
 		} {
 			answer := httptest.NewRecorder()
