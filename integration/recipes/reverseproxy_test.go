@@ -15,9 +15,13 @@ import (
 
 func TestLowercaseKeyHeaderChargesOnceBehindAReverseProxy(t *testing.T) {
 	t.Parallel()
-	remove := func(h http.Header) { h.Del("Idempotency-Key") }
+	remove := func(h http.Header) {
+		h.Del("Idempotency-Key")
+		h.Del("X-Idempotency-Key")
+	}
 	lowercase := func(h http.Header) {
 		h["idempotency-key"] = h.Values("Idempotency-Key")
+		h["x-idempotency-key"] = h.Values("X-Idempotency-Key")
 		remove(h)
 	}
 
@@ -59,6 +63,7 @@ func TestLowercaseKeyHeaderChargesOnceBehindAReverseProxy(t *testing.T) {
 			for _, order := range []string{"tea", "jam", "jam"} {
 				r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/capture?"+order, http.NoBody)
 				r.Header.Set("Idempotency-Key", order)
+				r.Header.Set("X-Idempotency-Key", order)
 				front.ServeHTTP(httptest.NewRecorder(), r)
 			}
 			expect(t, "charges", bank.charges(), tc.wantCharges)
