@@ -5,7 +5,8 @@ import "github.com/idem-go/idem/driver"
 var abilityCases = []testCase{
 	{
 		"abilities/overlapper-sees-the-same-records",
-		"Overlaps returns true for the same scope and false for different scopes, whether Other is the same handle or another handle to the store.",
+		"If OverlapParams.Other is the same handle or another handle to the same store, Overlaps reports an overlap exactly when Scope " +
+			"and OtherScope are equal byte for byte.",
 		needs{isOverlapper}, overlapperSeesSameRecords,
 	},
 }

@@ -28,7 +28,7 @@ var contentionCases = []testCase{
 	},
 	{
 		"contention/one-of-many-runs-after-the-retention",
-		"When many callers concurrently claim a key whose outcome expired without a tombstone, exactly one claim is granted, and the " +
+		"When many callers concurrently claim a key whose outcome expired with no Tombstone period, exactly one claim is granted, and the " +
 			"rest return DecisionInFlight.",
 		needs{declaresLeases}, oneClaimWinsAfterRetention,
 	},
@@ -40,7 +40,7 @@ var contentionCases = []testCase{
 	},
 	{
 		"contention/keys-do-not-disturb-each-other",
-		"Concurrent claims on different keys are all granted, and their owners can all complete them.",
+		"Concurrent claims on different new keys are all granted, and their owners can all complete them.",
 		needs{declaresLeases}, distinctKeysAreIndependent,
 	},
 }

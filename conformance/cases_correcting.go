@@ -21,8 +21,8 @@ var correctingCases = []testCase{
 	},
 	{
 		"correcting/compares-the-state",
-		"Resolve isn't applied if ResolveParams.From names a state that the record isn't in, or if it names StateClaimed " +
-			"while the lease is still active.",
+		"ResolveCompleted, ResolveNotRun, and ResolveForget aren't applied if ResolveParams.From names a state that the record isn't in, " +
+			"or if it names StateClaimed while the lease is still active.",
 		needs{declaresLeases, isResolver, declaresCorrect}, correctionChecksFromState,
 	},
 	{
@@ -33,13 +33,14 @@ var correctingCases = []testCase{
 	},
 	{
 		"correcting/giving-up-is-no-run",
-		"ResolveGiveUp moves a released key that Unfinished lists to StateUncertain and removes it from the list, but keeps its " +
-			"Input, Attempt, and ClaimedAt.",
+		"ResolveGiveUp moves a released key that Unfinished lists to StateUncertain with RetainForever and removes it from the list, but " +
+			"keeps its Input, Attempt, and ClaimedAt.",
 		needs{declaresAtLeastOnce, isResolver, isResumer, declaresCorrect}, giveUpKeepsAttemptAndInput,
 	},
 	{
 		"correcting/discards-no-readable-record",
-		"ResolveDiscard, which is meant for corrupt records, isn't applied if the record is readable or doesn't exist.",
+		"If a record is readable or doesn't exist, ResolveDiscard, which is meant for corrupt records, changes nothing and returns the " +
+			"record's State and Fence, if any.",
 		needs{declaresLeases, isResolver, declaresCorrect}, discardSkipsReadableRecord,
 	},
 	{

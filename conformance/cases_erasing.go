@@ -10,25 +10,26 @@ import (
 var erasingCases = []testCase{
 	{
 		"erasing/purge-erases-expired-outcomes",
-		"Purge removes an expired outcome's bytes from the store but keeps the key's tombstone, whether Complete or Resolve stored the outcome.",
+		"Once an outcome stored by Complete or Resolve expires, Purge removes its bytes from the store, erasing at most Limit outcomes " +
+			"per call, but claims still return DecisionExpired with the fingerprint during any Tombstone period.",
 		needs{declaresErase, declaresAtMostOnce, declaresTombstone, isResolver, isPurger, harnessHasContains}, purgeErasesOutcomes,
 	},
 	{
 		"erasing/spares-what-is-retained",
-		"Neither Purge nor ResolveErase erases an outcome before it expires, and Purge keeps it even if the key once had an outcome " +
-			"with a shorter retention period.",
+		"Until an outcome expires, ResolveErase isn't applied to it and Purge doesn't erase it, even if it replaced an outcome that would " +
+			"have expired by now.",
 		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, isPurger}, retainedOutcomeIsNotErased,
 	},
 	{
 		"erasing/resolve-erases-one-outcome",
-		"ResolveErase removes an expired outcome's bytes from the store without requiring a matching Fence, and keeps the " +
-			"key's tombstone if it has one.",
+		"Once a key's outcome expires, ResolveErase removes the outcome's bytes from the store without ending any Tombstone period, and " +
+			"it's applied even if it's repeated or its Fence doesn't match.",
 		needs{declaresErase, declaresLeases, declaresTombstone, isResolver, harnessHasContains}, resolveErasesOutcome,
 	},
 	{
 		"erasing/takes-the-steps-of-a-free-key",
-		"ResolveForget removes a key's step results from the store, as does ResolveErase once the key has expired, and " +
-			"neither removes another key's steps.",
+		"When ResolveForget is applied to a key, or ResolveErase to an expired key, all of that key's step results are removed from the " +
+			"store, but a running key keeps its steps even after ResolveErase.",
 		needs{declaresErase, declaresAtLeastOnce, isStepKeeper, isResolver, harnessHasContains}, erasingRemovesSteps,
 	},
 }

@@ -16,7 +16,8 @@ var executeExactlyOnceCases = []testCase{
 	},
 	{
 		"execute/inbox-rolls-back",
-		"If an ExactlyOnce function fails, idem.Execute rolls back its writes and returns its error, and the next call runs the function again.",
+		"If an ExactlyOnce function fails, idem.Execute rolls back its writes and returns its error, and the next call runs the function " +
+			"again as attempt 1.",
 		needs{declaresExactlyOnce}, exactlyOnceRollsBack,
 	},
 	{
@@ -26,8 +27,8 @@ var executeExactlyOnceCases = []testCase{
 	},
 	{
 		"execute/wrapped-driver-keeps-its-promise",
-		"If the driver is wrapped to add a prefix to every key, idem.Execute still runs and replays a call under each declared " +
-			"guarantee, and the unprefixed key runs separately.",
+		"If the driver is wrapped to add a prefix to every key, idem.Execute still runs a function once and replays its result under each " +
+			"declared guarantee, while the same call without the wrapper runs the function again.",
 		nil, wrappedDriverKeepsGuarantees,
 	},
 }

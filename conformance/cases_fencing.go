@@ -14,8 +14,8 @@ var fencingCases = []testCase{
 	},
 	{
 		"fencing/rises-however-a-claim-ends",
-		"Each new claim on a key receives a higher Fence than the last, whether the last claim was released, its lease " +
-			"expired, or its outcome expired.",
+		"Each newly granted claim on a key receives a higher Fence than the last, whether the last claim was released, its lease expired, " +
+			"or its outcome expired.",
 		needs{declaresAtLeastOnce}, fenceRisesWithEachClaim,
 	},
 	{

@@ -16,8 +16,8 @@ var formatCases = []testCase{
 	},
 	{
 		"formats/older-record-is-served",
-		"If a claim's Format is higher than the record's, Claim returns DecisionInFlight or DecisionCompleted as usual with the " +
-			"record's Format, but taking over an expired lease stores the higher Format.",
+		"If a claim's Format is higher than the record's, Claim decides as usual, and the record keeps its Format if the claim is refused " +
+			"but takes the higher one if the claim takes over an expired lease.",
 		needs{declaresLeases}, olderFormatIsAccepted,
 	},
 }

@@ -16,14 +16,14 @@ var hideTransactionCases = []testCase{
 	},
 	{
 		"hiding/other-transactions-stay",
-		"If a separate transaction starts inside another, driver.HideOuterTransactions leaves the inner one in the context, so writes " +
-			"still join it and roll back with it.",
+		"If a Transact call runs inside another without joining it, writes that use the context from driver.HideOuterTransactions(inner, " +
+			"outer) still belong to the inner transaction and roll back with it.",
 		needs{declaresExactlyOnce, not(declaresSingleWriter)}, hidingKeepsInnerTransaction,
 	},
 	{
 		"hiding/found-transaction-is-joined",
-		"FindTransaction sets driver.TransactionKey only if the context carries a transaction that the application began, and Transact " +
-			"then joins that transaction and commits or rolls back with it.",
+		"If the context carries a transaction that the application began, FindTransaction stores it under driver.TransactionKey, which " +
+			"otherwise stays unset, and Transact then joins that transaction, sets Claim.Joined, and commits or rolls back with it.",
 		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionIsJoined,
 	},
 	{

@@ -13,8 +13,8 @@ import (
 var inputCases = []testCase{
 	{
 		"inputs/largest-is-kept-whole",
-		"Unfinished returns an Input of idem.MaxResumableInput bytes (or MaxOutcome, if that's smaller) unchanged after Claim, Renew, " +
-			"Release, Resolve, or Schedule writes its record.",
+		"If an Input is idem.MaxResumableInput bytes long (or MaxOutcome, if that's a lower limit), it survives Claim, Renew, Release, " +
+			"Resolve, and Schedule intact, so Unfinished, Inspect, and Claim return all of it, and SameInput compares all of it.",
 		needs{declaresAtLeastOnce, isResumer}, largestInputIsKeptWhole,
 	},
 }

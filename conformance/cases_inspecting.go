@@ -13,19 +13,20 @@ import (
 var inspectingCases = []testCase{
 	{
 		"inspecting/shows-the-record-as-it-is-now",
-		"Inspect reports whether a record is claimed, completed, released, or uncertain, along with stored details such as its " +
-			"Fence, Attempt, and any outcome.",
+		"Inspect finds nothing before a key's first claim, and afterward reports whether the record is claimed, completed, released, or " +
+			"uncertain, along with stored details such as its Fence, Attempt, times, and any outcome.",
 		needs{declaresLeases, isInspector}, inspectShowsCurrentRecord,
 	},
 	{
 		"inspecting/shows-lapses",
-		"Once a lease expires, Inspect reports a LeaseLeft of zero, with StateClaimed for an AtLeastOnce record and " +
-			"StateUncertain for an AtMostOnce record.",
+		"Once a lease expires, Inspect reports zero LeaseLeft, with StateClaimed if the claim's OnLapse was TakeOver, or with " +
+			"StateUncertain, CompletedAt, and LifeLeft if it was Uncertain.",
 		needs{isInspector, declaresAtLeastOnce, declaresAtMostOnce}, inspectShowsExpiredLeases,
 	},
 	{
 		"inspecting/shows-expiry",
-		"Once an outcome expires, Inspect returns StateExpired without the outcome if the key has a tombstone, and otherwise finds no record.",
+		"Once an outcome expires, Inspect finds no record, except during a Tombstone period, when it returns StateExpired with " +
+			"CompletedAt and LifeLeft but no outcome.",
 		needs{declaresLeases, isInspector}, inspectShowsExpiredRetention,
 	},
 	{
@@ -35,14 +36,14 @@ var inspectingCases = []testCase{
 	},
 	{
 		"inspecting/lists-every-record",
-		"Paging through List returns every record in the given Scope, or in all scopes if Scope is empty, and filtering by KeySpace " +
-			"doesn't omit any record in that key space.",
+		"Paging through List returns exactly the records in ListParams.Scope (or in all scopes if it's empty), at most Limit per page, " +
+			"while a ListParams.KeySpace filter may return extra records but never omits a matching one.",
 		needs{declaresLeases, isLister}, listsEveryRecord,
 	},
 	{
 		"inspecting/lists-by-state",
-		"With ListParams.State set, List returns exactly the records that are currently in that state, and with SkipCompleted, it " +
-			"still returns every record that isn't completed.",
+		"List returns exactly the records that are currently in ListParams.State, counting an expired AtMostOnce lease as uncertain, and " +
+			"the SkipCompleted filter omits nothing but completed records.",
 		needs{declaresLeases, isLister}, listsByState,
 	},
 	{

@@ -11,8 +11,8 @@ import (
 var keyCases = []testCase{
 	{
 		"keys/bytes-distinguish",
-		"Keys are compared byte for byte, so they have separate records even if they differ only in case, accents, " +
-			"whitespace, NUL bytes, or invalid UTF-8.",
+		"Claim, Renew, Release, Complete, Inspect, and Resolve compare Scope and ID byte for byte, so two keys have their own records " +
+			"even if they differ only in case, accents, whitespace, NUL bytes, or invalid UTF-8.",
 		needs{declaresLeases}, keysAreComparedByteWise,
 	},
 	{

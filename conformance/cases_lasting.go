@@ -42,8 +42,8 @@ var lastingCases = []testCase{
 	},
 	{
 		"lasting/committed-outcomes",
-		"An outcome committed by Transact is replayed for its full retention period, even if the key's earlier record was due to " +
-			"expire sooner, and its tombstone doesn't expire early either.",
+		"After Transact commits an outcome, claims replay it for its full retention period and then return DecisionExpired for any " +
+			"Tombstone period, even if the key's earlier record was due to expire sooner.",
 		needs{declaresExactlyOnce, harnessCanAdvanceClock}, playStories(transactionStories),
 	},
 	{
@@ -54,26 +54,26 @@ var lastingCases = []testCase{
 	},
 	{
 		"lasting/tombstones",
-		"A tombstone requested through Claim, Complete, or Resolve makes claims return DecisionExpired for its full length, " +
-			"whether that's minutes or decades.",
+		"Once a completed or uncertain record's retention ends, claims return DecisionExpired for the whole Tombstone period set by " +
+			"Claim, Complete, or Resolve, whether that's minutes or decades.",
 		needs{declaresLeases, declaresTombstone, harnessCanAdvanceClock}, playStories(tombstoneStories),
 	},
 	{
 		"lasting/unfinished-calls",
-		"An interrupted call that has an Input doesn't expire unless it's uncertain and its retention period ends, so Unfinished keeps " +
-			"listing it, and claims with a different fingerprint are refused.",
+		"Once Unfinished lists a key, the key stays listed with its Input and refuses other fingerprints for decades if no one resumes " +
+			"it, except that an uncertain key lasts only for its retention period.",
 		needs{declaresAtLeastOnce, isResumer, harnessCanAdvanceClock}, playStories(unfinishedStories),
 	},
 	{
 		"lasting/jobs",
-		"Decades after Schedule stores a job that never runs, Unfinished still lists it with its Input, and claims with a different " +
-			"fingerprint are refused, even if the key had an earlier record.",
+		"If a key stored by Schedule never runs, Unfinished still lists it with its Input decades later, and claims with a different " +
+			"fingerprint are refused, even if the key's earlier record was due to expire.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler, harnessCanAdvanceClock}, playStories(jobStories),
 	},
 	{
 		"lasting/steps",
-		"A finished step is replayed for at least its own retention period, and beyond that for as long as its parent key's record is " +
-			"claimed, released, or uncertain.",
+		"A step stored with CompleteParams.Step is replayed for its own retention period, and while its parent key remains claimed, " +
+			"released, or uncertain, the step is still replayed and listed, and the parent refuses other fingerprints.",
 		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, playStories(stepStories),
 	},
 }

@@ -24,8 +24,8 @@ var lateOwnerCases = []testCase{
 	},
 	{
 		"contention/late-release-or-takeover",
-		"If an owner calls Release after its AtLeastOnce lease expires while other callers claim the key, at most one claim is " +
-			"granted, and the release doesn't undo it.",
+		"If an owner calls Release after its AtLeastOnce lease expires while other callers claim the key, at most one claim is granted, " +
+			"and Release succeeds or returns ErrLost without undoing that claim.",
 		needs{declaresAtLeastOnce}, lateReleaseRacesWithTakeover,
 	},
 }

@@ -16,20 +16,20 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/inner-failure-rolls-back-the-inner",
-		"If a nested Transact call's function fails, that call rolls back only its own writes and claim and returns the error " +
-			"unchanged, so the outer transaction can still commit.",
+		"If a nested Transact call's function fails, that call returns the error unchanged and rolls back only its own writes and claim, " +
+			"at any depth, and the outer transaction can still commit unless a context was canceled.",
 		needs{declaresExactlyOnce, hasSavepoints}, innerFailureRollsBackOnlyInner,
 	},
 	{
 		"nesting/inner-failure-fails-the-whole",
-		"With NoSavepoints, if a nested Transact call's function fails or panics, the outer Transact commits nothing and returns an error " +
-			"that idem doesn't retry, even if its function ignores the failure and keeps writing.",
+		"If the driver declares NoSavepoints and a nested Transact call's function fails or panics, the outer Transact commits nothing " +
+			"and returns an error other than ErrBusy, ErrConflict, or ErrUnknown, even if the outer function ignores the failure.",
 		needs{declaresExactlyOnce, not(hasSavepoints)}, innerFailureRollsBackOuter,
 	},
 	{
 		"nesting/held-inner-key-commits-all-or-nothing",
-		"With NoSavepoints, if another transaction holds a nested Transact call's key, either the nested call returns DecisionInFlight " +
-			"and the outer one commits, or both return ErrConflict and commit nothing.",
+		"If the driver declares NoSavepoints and an unrelated transaction holds a nested Transact call's key, either the nested call " +
+			"returns DecisionInFlight and the outer call commits, or both calls return ErrConflict and commit nothing.",
 		needs{declaresExactlyOnce, not(hasSavepoints), not(declaresSingleWriter)}, heldInnerKeyIsAllOrNothing,
 	},
 	{
@@ -45,14 +45,14 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/claim-inside-is-refused-or-apart",
-		"Inside Transact, Claim immediately returns ErrNested if the driver declares SingleWriter, and otherwise Claim and Complete run " +
-			"outside the transaction, so other callers see their changes and a rollback doesn't undo them.",
+		"When called with a Transact function's context, Claim and Complete take effect outside the transaction and survive its rollback, " +
+			"unless the driver declares SingleWriter, in which case Claim immediately returns ErrNested.",
 		needs{declaresExactlyOnce, declaresLeases}, claimInTxIsRefusedOrSeparate,
 	},
 	{
 		"nesting/hidden-transaction-is-not-joined",
-		"Transact stores its transaction under driver.TransactionKey, and once driver.HideTransactions hides it, a nested Transact " +
-			"starts a separate transaction, or returns ErrNested if the driver declares SingleWriter.",
+		"If driver.HideTransactions hides the transaction that Transact must put under driver.TransactionKey, a nested Transact call " +
+			"commits independently of the outer one, or returns ErrNested if the driver declares SingleWriter.",
 		needs{declaresExactlyOnce}, hiddenTransactionIsNotJoined,
 	},
 }

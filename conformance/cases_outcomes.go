@@ -30,7 +30,8 @@ var outcomeCases = []testCase{
 	},
 	{
 		"outcomes/limit-is-exact",
-		"Complete stores an outcome of exactly MaxOutcome bytes, and returns ErrTooLarge for one that's a byte longer.",
+		"Complete stores an outcome of exactly MaxOutcome bytes, but for one that's a byte longer, it returns ErrTooLarge and leaves the " +
+			"claim unchanged.",
 		needs{declaresLeases, declaresMaxOutcome}, maxOutcomeLimitIsExact,
 	},
 	{

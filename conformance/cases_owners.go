@@ -10,7 +10,7 @@ import (
 var ownerCases = []testCase{
 	{
 		"owners/duplicate-learns-who-ran-the-key",
-		"When Claim returns DecisionInFlight or DecisionCompleted, Owner identifies the caller that holds or completed the key.",
+		"When Claim finds an active lease or a completed record, it returns the Owner of the claim that holds or completed the key.",
 		needs{declaresLeases}, duplicateLearnsTheOwner,
 	},
 	{
@@ -35,8 +35,8 @@ var ownerCases = []testCase{
 	},
 	{
 		"owners/transaction-stores-its-owner",
-		"Transact stores its claim's Owner in the committed record, and until then, a duplicate receives DecisionInFlight with " +
-			"either that Owner or an empty one.",
+		"While a transaction holds a key, a duplicate Transact call returns DecisionInFlight with either the holder's Owner or an empty " +
+			"one, and after the commit, Inspect returns the holder's Owner.",
 		needs{declaresExactlyOnce, isInspector}, transactionStoresTheOwner,
 	},
 }

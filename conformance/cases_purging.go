@@ -24,13 +24,14 @@ var purgingCases = []testCase{
 	},
 	{
 		"purging/deletes-what-is-over",
-		"Unless the store deletes expired records itself, Purge deletes up to Limit of them per call, and reports fewer than Limit " +
-			"only when it has no more to delete.",
+		"Unless the store deletes expired records itself, each Purge call deletes up to Limit of those that no longer have to be kept, " +
+			"and Purged is less than Limit only when none remain.",
 		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, purgeDeletesExpiredRecords,
 	},
 	{
 		"purging/races-with-claims",
-		"If Purge runs while several callers claim a key whose outcome expired, exactly one claim is granted, and its owner can still complete it.",
+		"If Purge runs while several callers claim a key whose outcome expired with no Tombstone period, exactly one claim is granted, " +
+			"and its owner can still complete it.",
 		needs{declaresLeases, isPurger}, purgeRacesWithClaims,
 	},
 	{

@@ -12,13 +12,14 @@ import (
 var resolvingRaceCases = []testCase{
 	{
 		"resolving/one-of-many-applies",
-		"When many callers concurrently resolve the same uncertain record with its current Fence, exactly one Resolve call is applied.",
+		"When many callers concurrently send ResolveCompleted or ResolveNotRun for the same uncertain record with its current Fence, " +
+			"exactly one call is applied.",
 		needs{declaresAtMostOnce, isResolver}, oneConcurrentResolveApplies,
 	},
 	{
 		"resolving/late-owner-or-operator",
-		"If an owner calls Complete after its AtMostOnce lease expires while someone else sends ResolveNotRun for the key, " +
-			"exactly one of the two takes effect.",
+		"If an owner calls Complete after its AtMostOnce lease expires while someone else sends ResolveNotRun, either Complete succeeds " +
+			"and Resolve isn't applied, or Resolve is applied and Complete returns ErrLost.",
 		needs{declaresAtMostOnce, isResolver}, lateCompleteRacesWithResolve,
 	},
 }

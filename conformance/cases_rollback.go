@@ -28,14 +28,14 @@ var rollbackCases = []testCase{
 	},
 	{
 		"rollback/failed-completion-rolls-everything-back",
-		"Transact rolls back and returns ErrInvalid if the function's CompleteParams fail Validate, and although it may accept or reject " +
-			"a wrong token in them, it never commits the writes without the outcome.",
+		"If the function returns CompleteParams that fail Validate, Transact rolls back and returns ErrInvalid, and if they only have the " +
+			"wrong Token, it commits either both the writes and the outcome or neither.",
 		needs{declaresExactlyOnce}, failedCompletionRollsBack,
 	},
 	{
 		"rollback/cancellation-rolls-everything-back",
-		"If the context is canceled during Transact and the function returns the context's error, its writes and the claim are rolled " +
-			"back, and a retry can commit.",
+		"If the context is canceled and the function returns the context's error, Transact rolls back the function's writes and the claim " +
+			"and returns that error, and a retry can commit.",
 		needs{declaresExactlyOnce}, cancellationRollsBack,
 	},
 	{
@@ -63,7 +63,8 @@ var rollbackCases = []testCase{
 	},
 	{
 		"rollback/cancelled-before-it-begins",
-		"Given a context that's already canceled, Transact returns an error that wraps context.Canceled without calling the function.",
+		"Given a context that's already canceled, Transact returns an error that wraps context.Canceled, without calling the function or " +
+			"storing a record.",
 		needs{declaresExactlyOnce}, cancelledTransactSkipsFunc,
 	},
 }

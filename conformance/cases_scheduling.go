@@ -11,18 +11,20 @@ import (
 var schedulingCases = []testCase{
 	{
 		"scheduling/commit-makes-the-key-unfinished",
-		"Unfinished lists a key stored by Schedule only once the transaction commits, and the key's first claim has Attempt set to 1.",
+		"When a transaction calls Schedule for a new key, directly or in a nested Transact call, Schedule returns DecisionClaimed, " +
+			"Unfinished lists the key only after the outermost commit, and the key's first claim is attempt 1.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, scheduleTakesEffectAtCommit,
 	},
 	{
 		"scheduling/rollback-stores-nothing",
-		"If a transaction calls Schedule and then rolls back, Unfinished doesn't list the scheduled key, and the key can still be claimed.",
+		"If a transaction calls Schedule, directly or in a nested Transact call, and then rolls back, Unfinished doesn't list the key, " +
+			"and its next claim is granted without TookOver.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler}, rollbackSchedulesNothing,
 	},
 	{
 		"scheduling/keeps-an-outcome-and-an-input",
-		"With SameInput set, Schedule returns DecisionCompleted for a completed key and DecisionInFlight for a key with a different " +
-			"Input, without overwriting either or preventing the commit.",
+		"With SameInput set, Schedule returns DecisionCompleted if the key is completed, or DecisionInFlight if it already has a " +
+			"different Input, and in both cases the record stays unchanged and the transaction can still commit.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, declaresFirstInput, isScheduler}, scheduleKeepsRecords,
 	},
 	{
@@ -32,8 +34,8 @@ var schedulingCases = []testCase{
 	},
 	{
 		"scheduling/savepoint-undoes-only-its-own-keys",
-		"When a nested Transact call rolls back, it undoes its own Schedule calls, but not those that another goroutine made in the " +
-			"outer transaction in the meantime.",
+		"When a nested Transact call rolls back, the keys that its function passed to Schedule are discarded, but any that another " +
+			"goroutine scheduled in the outer transaction in the meantime are kept.",
 		needs{declaresExactlyOnce, declaresAtLeastOnce, isResumer, isScheduler, hasSavepoints}, savepointUndoesItsOwnKeys,
 	},
 }

@@ -11,12 +11,13 @@ import (
 var claimEndCases = []testCase{
 	{
 		"settling/completing-twice-keeps-the-first-outcome",
-		"Calling Complete again with the same token succeeds with Already set, and keeps the first outcome and its retention period.",
+		"Calling Complete again with the same token succeeds with Already set and the original CompletedAt, and keeps the first outcome " +
+			"and its retention period.",
 		needs{declaresLeases}, secondCompleteChangesNothing,
 	},
 	{
 		"settling/releasing-twice-succeeds",
-		"Calling Release again with the same token succeeds.",
+		"If no one has claimed a key since its release, calling Release again with the same token succeeds.",
 		needs{declaresLeases}, secondReleaseSucceeds,
 	},
 	{
@@ -56,7 +57,8 @@ var claimEndCases = []testCase{
 	},
 	{
 		"settling/broken-parameters-are-refused",
-		"Given invalid parameters, Complete, Release, and Renew return ErrInvalid and change nothing.",
+		"Given parameters that fail their Validate method, such as a negative duration, Complete, Release, and Renew return ErrInvalid " +
+			"and change nothing.",
 		needs{declaresLeases}, invalidClaimEndIsRefused,
 	},
 }

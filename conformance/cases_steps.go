@@ -18,25 +18,26 @@ var stepCases = []testCase{
 	},
 	{
 		"steps/go-away-after-their-key",
-		"Once a step's retention period ends and its parent key is completed, expired, or forgotten, either Purge or the store " +
-			"itself eventually deletes the step.",
+		"Once a finished step's retention period ends and its parent key (StepOf.Key) is completed, expires, or is reset by " +
+			"ResolveForget, either Purge or the store itself eventually deletes the step.",
 		needs{declaresAtLeastOnce, isStepKeeper, isResolver, isPurger, harnessCanAdvanceClock}, purgeDeletesStepsOfEndedKey,
 	},
 	{
 		"steps/are-listed",
-		"Steps returns each finished step for the given key and Generation exactly once, and none from other keys or generations.",
+		"Steps returns each finished step for the given key and Generation exactly once, with its Name and CompletedAt, even if two steps " +
+			"share a name, and returns none from other keys or generations.",
 		needs{declaresAtLeastOnce, isStepKeeper}, stepsAreListed,
 	},
 	{
 		"steps/reserve-the-key-for-their-request",
-		"If a key has a finished step in its current Generation, a claim with a different fingerprint returns DecisionInFlight, even " +
-			"more than FenceMemory after the key was released or its lease expired.",
+		"More than FenceMemory after a release or an expired AtLeastOnce lease, a claim with a different fingerprint still returns " +
+			"DecisionInFlight if the key's current Generation has a finished step, but steps from earlier generations don't block it.",
 		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, stepsReserveTheKey,
 	},
 	{
 		"steps/are-kept-only-if-every-claim-says-so",
-		"While every claim on a key sets KeepSteps, StepsKept stays true through an expired lease, a release, or ResolveNotRun, but " +
-			"once a claim omits KeepSteps, it's false for that claim and the next.",
+		"A granted claim has StepsKept set only if it and every earlier claim in its Generation set KeepSteps, and an expired lease, a " +
+			"release, or ResolveNotRun on an uncertain record doesn't clear StepsKept.",
 		needs{declaresAtLeastOnce, declaresAtMostOnce, isStepKeeper, isResolver}, stepsKeptNeedsEveryClaim,
 	},
 }
