@@ -170,3 +170,14 @@ func TestForgottenOutcomeIsNotCachedAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownOutcomeIsNotCached(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		other := newUnknown(t)
+		op := operationOn(t, other.Driver(), idem.AtMostOnce, idem.WithLocalCache(10))
+		wantError(t, call(t.Context(), op, forbidden(t)), idem.ErrOutcomeUnknown)
+		testenv.Must(t, other.Resolve(t.Context(), "pay-42", idem.NotRun()))
+		testenv.Must(t, call(t.Context(), op, succeed))
+	})
+}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine/lease"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
@@ -345,4 +347,81 @@ func TestFunctionThatFirstChecksItsContextAfterMaxLeaseFindsItCancelled(t *testi
 			wantError(t, err, idem.ErrLeaseLost)
 		})
 	}
+}
+
+func TestFunctionLearnsPromptlyWhyItLostItsLease(t *testing.T) {
+	t.Parallel()
+	const maxLease = 45 * time.Second
+	for name, row := range map[string]struct {
+		renewal spy.Hook
+		cause   error
+		after   time.Duration
+	}{
+		"another call has the key": {refusing(driver.ErrLost), driver.ErrLost, 10 * time.Second},
+		"outage":                   {spy.Fails, lease.ErrNotRenewed, 27 * time.Second},
+		"MaxLease":                 {nil, lease.ErrMaxLease, 42 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store, seen, began := spy.New(t), new(notices), time.Now()
+				store.RenewHook = row.renewal
+				_ = call(t.Context(), operationOn(t, store, idem.AtLeastOnce, idem.WithMaxLease(maxLease), seen.observer()), func(ctx context.Context) error {
+					<-ctx.Done()
+					wantMatch(t, context.Cause(ctx), row.cause)
+					wantEqual(t, "time until the cancellation", time.Since(began).Round(time.Second), row.after)
+					time.Sleep(time.Minute)
+					return nil
+				})
+				seen.want(t, idem.NoticeLeaseLost, 1)
+				if got := store.Renewals.Load(); got > 60 {
+					t.Errorf("got %d renewals, want at most 60", got)
+				}
+			})
+		})
+	}
+}
+
+func TestCallDoesNotWaitForARenewalThatHangs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, began := spy.New(t), time.Now()
+		store.RenewHook = unanswered
+		const runTime = idem.DefaultLeaseTTL/3 + time.Second
+		testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce), sleeping(runTime)))
+		wantEqual(t, "duration of the call", time.Since(began), runTime)
+	})
+}
+
+func TestContextThatOutlivesItsFunctionReportsNoLostLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		seen := new(notices)
+		var done func() <-chan struct{}
+		testenv.Must(t, call(t.Context(), newOperation(t, idem.AtLeastOnce, seen.observer()), func(ctx context.Context) error {
+			done = ctx.Done
+			return nil
+		}))
+		<-done()
+		time.Sleep(2 * idem.DefaultMaxLease)
+		seen.want(t, idem.NoticeLeaseLost, 0)
+	})
+}
+
+func TestRenewalsSlowDownAgainAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		store.RenewHook = spy.Fails
+		testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce), func(ctx context.Context) error {
+			time.Sleep(idem.DefaultLeaseTTL / 2)
+			store.Set(&store.RenewHook, nil)
+			before := store.Renewals.Load()
+			time.Sleep(idem.DefaultLeaseTTL)
+			if got := store.Renewals.Load() - before; got > 4 {
+				t.Errorf("got %d renewals during one lease, want at most 4", got)
+			}
+			return ctx.Err()
+		}))
+	})
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +11,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
@@ -64,5 +67,20 @@ func TestCallerWaitsForTheStoreForOneLeaseAtMost(t *testing.T) {
 		if took := time.Since(began); took > idem.DefaultLeaseTTL+time.Second {
 			t.Error("the caller waited for", took)
 		}
+	})
+}
+
+func TestAbandonedRunEndsLikeACrash(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		seen := new(notices)
+		op := operationOn(t, spy.New(t), idem.AtLeastOnce, seen.observer())
+		_ = call(t.Context(), op, func(ctx context.Context) error {
+			testenv.Must(t, engine.FromContext(ctx).Abandon())
+			return io.EOF
+		})
+		time.Sleep(2 * idem.DefaultLeaseTTL)
+		testenv.Must(t, call(t.Context(), op, succeed))
+		seen.want(t, idem.NoticeTakeover, 1)
 	})
 }
