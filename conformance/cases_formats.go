@@ -16,8 +16,8 @@ var formatCases = []testCase{
 	},
 	{
 		"formats/older-record-is-served",
-		"If a claim's Format is higher than the record's, Claim decides as usual, and the record keeps its Format if the claim is refused " +
-			"but takes the higher one if the claim takes over an expired lease.",
+		"Claim accepts a record whose Format is lower than the claim's, and stores the higher Format if it takes over an expired lease, " +
+			"but not if it refuses the claim.",
 		needs{declaresLeases}, olderFormatIsAccepted,
 	},
 }

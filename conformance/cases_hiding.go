@@ -22,8 +22,8 @@ var hideTransactionCases = []testCase{
 	},
 	{
 		"hiding/found-transaction-is-joined",
-		"If the context carries a transaction that the application began, FindTransaction stores it under driver.TransactionKey, which " +
-			"otherwise stays unset, and Transact then joins that transaction, sets Claim.Joined, and commits or rolls back with it.",
+		"FindTransaction sets driver.TransactionKey only if the context carries the application's own transaction, which Transact then " +
+			"joins with Claim.Joined set, so the call's writes commit or roll back when that transaction does.",
 		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionIsJoined,
 	},
 	{

@@ -42,8 +42,8 @@ var inspectingCases = []testCase{
 	},
 	{
 		"inspecting/lists-by-state",
-		"List returns exactly the records that are currently in ListParams.State, counting an expired AtMostOnce lease as uncertain, and " +
-			"the SkipCompleted filter omits nothing but completed records.",
+		"List returns exactly the records in ListParams.State, or in every state if it's unset, counting an expired AtMostOnce lease as " +
+			"uncertain, and with SkipCompleted it may omit completed records but no others.",
 		needs{declaresLeases, isLister}, listsByState,
 	},
 	{

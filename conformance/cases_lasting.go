@@ -72,8 +72,8 @@ var lastingCases = []testCase{
 	},
 	{
 		"lasting/steps",
-		"A step stored with CompleteParams.Step is replayed for its own retention period, and while its parent key remains claimed, " +
-			"released, or uncertain, the step is still replayed and listed, and the parent refuses other fingerprints.",
+		"A step stored with CompleteParams.Step is replayed for its retention period, and for as long as its parent key stays claimed, " +
+			"released, or uncertain, during which Steps lists it and the parent refuses other fingerprints.",
 		needs{declaresAtLeastOnce, isStepKeeper, harnessCanAdvanceClock}, playStories(stepStories),
 	},
 }

@@ -16,8 +16,8 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/inner-failure-rolls-back-the-inner",
-		"If a nested Transact call's function fails, that call returns the error unchanged and rolls back only its own writes and claim, " +
-			"at any depth, and the outer transaction can still commit unless a context was canceled.",
+		"If a nested Transact call's function fails at any depth, the call rolls back only its own writes and claim and returns the error " +
+			"unchanged, although if that call's context was canceled, the outer transaction may fail too.",
 		needs{declaresExactlyOnce, hasSavepoints}, innerFailureRollsBackOnlyInner,
 	},
 	{
@@ -51,8 +51,8 @@ var nestingCases = []testCase{
 	},
 	{
 		"nesting/hidden-transaction-is-not-joined",
-		"If driver.HideTransactions hides the transaction that Transact must put under driver.TransactionKey, a nested Transact call " +
-			"commits independently of the outer one, or returns ErrNested if the driver declares SingleWriter.",
+		"Transact puts its transaction in the context under driver.TransactionKey, so after driver.HideTransactions, a nested Transact " +
+			"call commits on its own, or returns ErrNested if the driver declares SingleWriter.",
 		needs{declaresExactlyOnce}, hiddenTransactionIsNotJoined,
 	},
 }

@@ -24,8 +24,8 @@ var purgingCases = []testCase{
 	},
 	{
 		"purging/deletes-what-is-over",
-		"Unless the store deletes expired records itself, each Purge call deletes up to Limit of those that no longer have to be kept, " +
-			"and Purged is less than Limit only when none remain.",
+		"Unless the store deletes expired records itself, each Purge call deletes up to Limit records that no longer have to be kept, and " +
+			"reports fewer than Limit only when none remain.",
 		needs{declaresLeases, isPurger, harnessCanAdvanceClock}, purgeDeletesExpiredRecords,
 	},
 	{

@@ -28,8 +28,8 @@ var rollbackCases = []testCase{
 	},
 	{
 		"rollback/failed-completion-rolls-everything-back",
-		"If the function returns CompleteParams that fail Validate, Transact rolls back and returns ErrInvalid, and if they only have the " +
-			"wrong Token, it commits either both the writes and the outcome or neither.",
+		"Transact never commits a function's writes without its outcome, even if the function returns CompleteParams with the wrong " +
+			"Token, and if those parameters fail Validate, Transact rolls back and returns ErrInvalid.",
 		needs{declaresExactlyOnce}, failedCompletionRollsBack,
 	},
 	{
