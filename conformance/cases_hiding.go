@@ -28,8 +28,8 @@ var hideTransactionCases = []testCase{
 	},
 	{
 		"hiding/found-transaction-is-hidden",
-		"Once driver.HideTransactions hides an application transaction that FindTransaction found, FindTransaction no longer finds " +
-			"it, and writes don't join it.",
+		"After driver.HideTransactions hides an application transaction, FindTransaction no longer finds it, and if Harness.Effect " +
+			"succeeds with the resulting context, its write survives that transaction's rollback.",
 		needs{declaresExactlyOnce, isTransactionFinder, harnessHasInTransaction}, foundTransactionCanBeHidden,
 	},
 }
