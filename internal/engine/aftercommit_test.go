@@ -114,3 +114,19 @@ func TestJobDoesNotStartBeforeTheProgramCommits(t *testing.T) {
 		return nil
 	}))
 }
+
+// uncomparableTransactions is a driver whose transactions can't be told apart with ==.
+type uncomparableTransactions struct{ *database }
+
+func (d uncomparableTransactions) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	return d.database.Transact(ctx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		return fn(context.WithValue(tx, driver.TransactionKey{}, []string{"writes"}), c)
+	})
+}
+
+func TestAfterCommitIsRefusedIfItCannotIdentifyTheTransaction(t *testing.T) {
+	t.Parallel()
+	op := operationOn(t, uncomparableTransactions{newDatabase(t)}, idem.ExactlyOnce)
+	err := call(t.Context(), op, func(ctx context.Context) error { return idem.AfterCommit(ctx, func(context.Context) {}) })
+	wantError(t, err, idem.ErrConfig)
+}

@@ -189,6 +189,7 @@ func TestDuplicateInTheSameProcessDoesNotBeginATransaction(t *testing.T) {
 		first := startCall(t.Context(), op, sleeping(3*idem.DefaultMaxLease))
 		time.Sleep(2 * idem.DefaultMaxLease)
 		wantEqual(t, "LeaseLeft", idemError(t, call(t.Context(), op, forbidden(t)), idem.ErrInProgress).LeaseLeft, 0)
+		testenv.Must(t, call(t.Context(), op, forbidden(t), idem.WithWait(2*idem.DefaultMaxLease)))
 		testenv.Must(t, <-first)
 	})
 }

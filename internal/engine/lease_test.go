@@ -382,7 +382,7 @@ func TestFunctionLearnsPromptlyWhyItLostItsLease(t *testing.T) {
 	}
 }
 
-func TestCallDoesNotWaitForARenewalThatHangs(t *testing.T) {
+func TestRenewalThatHangsEndsWithItsCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, began := spy.New(t), time.Now()
@@ -390,6 +390,9 @@ func TestCallDoesNotWaitForARenewalThatHangs(t *testing.T) {
 		const runTime = idem.DefaultLeaseTTL/3 + time.Second
 		testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce), sleeping(runTime)))
 		wantEqual(t, "duration of the call", time.Since(began), runTime)
+
+		time.Sleep(time.Minute)
+		wantEqual(t, "renewals", store.Renewals.Load(), 1)
 	})
 }
 
