@@ -49,7 +49,7 @@ func TestAfterCommitRunsOnlyIfItsOwnTransactionCommitted(t *testing.T) {
 				}
 				time.Sleep(row.outage)
 				db.down.Store(false)
-				<-first
+				t.Log("the call returned", <-first)
 				testenv.Must(t, op.Drain(t.Context()))
 				wantEqual(t, "the hook ran", sent.Swap(false), row.committed)
 				seen.want(t, idem.NoticeNotRecorded, row.notices, "AfterCommit functions will not run")

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -108,5 +109,17 @@ func TestCanceledCallReturnsItsContextsError(t *testing.T) {
 		wantMatch(t, err, context.Canceled)
 		wantMatch(t, err, io.EOF)
 		wantEqual(t, "claims", store.Claims.Load(), 1)
+	})
+}
+
+func TestStoreFailureHasAReadableMessage(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		store.ClaimHooks = []spy.Hook{spy.Fails, spy.Fails, spy.Fails}
+		e := idemError(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce), forbidden(t)), idem.ErrStore)
+		if strings.Contains(e.Error(), "%!") {
+			t.Errorf("got %q, want no formatting errors", e)
+		}
 	})
 }

@@ -125,11 +125,13 @@ func TestCommitThatRejectsTheWritesIsNotAStoreFailure(t *testing.T) {
 
 func TestDeclinedCommitReturnsTheFunctionsErrorWithoutItsResult(t *testing.T) {
 	t.Parallel()
-	op := operationOn(t, newDatabase(t, txFault{rollbackErr: &errs.DeclinedError{Err: errDeclined}}), idem.ExactlyOnce)
-	res, err := idem.ExecuteResult(t.Context(), "pay-42", new(charge).run, idem.On(op))
-	wantEqual(t, "error", err, errDeclined)
-	wantEqual(t, "Ran", res.Ran, true)
-	wantEqual(t, "result", res.Value, receipt{})
+	synctest.Test(t, func(t *testing.T) {
+		op := operationOn(t, newDatabase(t, txFault{rollbackErr: &errs.DeclinedError{Err: errDeclined}}), idem.ExactlyOnce)
+		res, err := idem.ExecuteResult(t.Context(), "pay-42", new(charge).run, idem.On(op))
+		wantEqual(t, "error", err, errDeclined)
+		wantEqual(t, "Ran", res.Ran, true)
+		wantEqual(t, "result", res.Value, receipt{})
+	})
 }
 
 func TestFunctionThatCommitsIdemsTransactionDoesNotRunAgain(t *testing.T) {
@@ -152,6 +154,9 @@ func TestUnconfirmedCommitByTheFunctionIsReportedAndCanBeRetried(t *testing.T) {
 		wantEqual(t, "Final", idemError(t, call(t.Context(), op, succeed), idem.ErrOutcomeUnknown).Final, false)
 		seen.want(t, idem.NoticeTransaction, 1, "do not call Commit")
 		testenv.Must(t, drain(op, time.Second))
+
+		db.down.Store(false)
+		testenv.Must(t, call(t.Context(), op, forbidden(t)))
 	})
 }
 
@@ -167,7 +172,7 @@ func TestDrainWaitsForACommitThatOutlastsItsCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op, began := operationOn(t, newDatabase(t, txFault{replyDelay: time.Minute}), idem.ExactlyOnce), time.Now()
-		// The call can't join another database's transaction, so that's no reason for it to wait.
+		// The call can't join another database's transaction, so it returns at its deadline.
 		_ = call(newDatabase(t).begin(timeoutAfter(t, time.Second)), op, succeed)
 		wantEqual(t, "time until the call returned", time.Since(began).Truncate(time.Second), time.Second)
 

@@ -96,7 +96,7 @@ func TestWaitingDuplicateTakesOverWhenTheFirstCallExceedsMaxLease(t *testing.T) 
 		first := startCall(t.Context(), op, sleeping(time.Hour))
 		testenv.Must(t, call(t.Context(), op, succeed, idem.WithWait(10*time.Minute)))
 		wantEqual(t, "time waited", time.Since(began).Truncate(time.Second), time.Minute)
-		<-first
+		t.Log("the first call returned", <-first)
 	})
 }
 

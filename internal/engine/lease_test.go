@@ -351,15 +351,15 @@ func TestFunctionThatFirstChecksItsContextAfterMaxLeaseFindsItCancelled(t *testi
 
 func TestFunctionLearnsPromptlyWhyItLostItsLease(t *testing.T) {
 	t.Parallel()
-	const maxLease = 45 * time.Second
+	const ttl, maxLease = idem.DefaultLeaseTTL, 45 * time.Second
 	for name, row := range map[string]struct {
 		renewal spy.Hook
 		cause   error
 		after   time.Duration
 	}{
-		"another call has the key": {refusing(driver.ErrLost), driver.ErrLost, 10 * time.Second},
-		"outage":                   {spy.Fails, lease.ErrNotRenewed, 27 * time.Second},
-		"MaxLease":                 {nil, lease.ErrMaxLease, 42 * time.Second},
+		"another call has the key": {refusing(driver.ErrLost), driver.ErrLost, ttl / 3},
+		"outage":                   {spy.Fails, lease.ErrNotRenewed, ttl - ttl/10},
+		"MaxLease":                 {nil, lease.ErrMaxLease, maxLease - ttl/10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

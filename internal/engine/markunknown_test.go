@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
-func TestGivingUpWorksWithoutFeatureCorrect(t *testing.T) {
+func TestGivingUpMakesTheOutcomeUnknownWithoutFeatureCorrect(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		before, meanwhile driver.ResolveAction // what happens before and after Resume finds the key
@@ -50,7 +50,7 @@ func TestGivingUpWorksWithoutFeatureCorrect(t *testing.T) {
 	}
 }
 
-func TestGivingUpWorksIfTheRecordCannotBeResolved(t *testing.T) {
+func TestGivingUpMakesTheOutcomeUnknownEvenIfTheRecordCannotBeResolved(t *testing.T) {
 	t.Parallel()
 	for _, hasResolver := range []bool{false, true} {
 		store := newMemory(t)

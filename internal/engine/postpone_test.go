@@ -27,9 +27,9 @@ func TestResumeLeavesACallAloneOnceItsCallerReceivesAFinalFailure(t *testing.T) 
 		resumed    bool
 		notices    int
 	}{
-		"only the retry has the input":  {policy: idem.PolicyCache, notices: 1},
-		"only the record has the input": {policy: idem.PolicyCache, plainRetry: true, notices: 1},
-		"no failure is final":           {policy: idem.PolicyRelease, resumed: true},
+		"retry with an input":    {policy: idem.PolicyCache, notices: 1},
+		"retry without an input": {policy: idem.PolicyCache, plainRetry: true, notices: 1},
+		"no failure is final":    {policy: idem.PolicyRelease, resumed: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -83,7 +83,8 @@ func (d *editedReplies) Claim(ctx context.Context, p driver.ClaimParams) (driver
 	return res, err
 }
 
-// database simulates transactions by writing nothing until the commit. It takes no locks, so it doesn't stop concurrent duplicates.
+// database simulates transactions by writing nothing until the commit. It takes no locks, so it doesn't stop concurrent duplicates,
+// and it stores a joined call's outcome without waiting for the outer commit.
 type database struct {
 	*spy.Driver
 	traits.Holder

@@ -80,7 +80,7 @@ func TestReleaseIsRetriedForMoreThanALeaseOnlyIfTheClaimWouldDoHarm(t *testing.T
 	}
 }
 
-// ephemeral has a spy's hooks, but admits that it keeps its records in memory.
+// ephemeral has a spy's hooks, but reports that it keeps its records in memory.
 type ephemeral struct{ *spy.Driver }
 
 func (d ephemeral) Capabilities() driver.Capabilities { return d.Store.Capabilities() }
@@ -98,6 +98,6 @@ func TestOutcomeIsResentToAnInMemoryStoreThatFailed(t *testing.T) {
 		op := operationOn(t, store, idem.AtMostOnce, seen.observer())
 		testenv.Must(t, call(t.Context(), op, succeed))
 		testenv.Must(t, call(t.Context(), op, forbidden(t)))
-		seen.want(t, idem.NoticeRetry, 1)
+		seen.want(t, idem.NoticeRetry, 1) // the first attempt takes a fast path, which sends no notice
 	})
 }
