@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
+require github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
+	github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
 	github.com/valyala/fasthttp v1.69.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270101160637-939a6417dbe7
+	github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
 	github.com/redis/rueidis v1.0.59
 )
 
