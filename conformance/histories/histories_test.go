@@ -9,6 +9,7 @@ import (
 	"github.com/idem-go/idem/conformance/histories"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"
@@ -60,7 +61,8 @@ func checkSQL(t *testing.T, place allstores.Place, first, others string) {
 		store.DB.SetMaxIdleConns(16)
 		return store.Driver
 	}
-	force := testenv.ForceBatches(t)
+	forced := testenv.ForceBatches(t)(t)
+	var batching driver.Driver
 	peers := 0
 	histories.Check(t, conformance.Harness{
 		Open: func(t testing.TB) driver.Driver { t.Helper(); return open(t, first) },
@@ -68,11 +70,20 @@ func checkSQL(t *testing.T, place allstores.Place, first, others string) {
 			t.Helper()
 			peers++
 			if peers == 1 {
-				t = force(t)
+				batching = open(forced, others)
+				return batching
 			}
 			return open(t, others)
 		},
 	}, histories.Options{})
+
+	// Requests share a batch only if they happen to overlap. In a short run across three handles, often none do.
+	t.Run("in shared batches", func(t *testing.T) {
+		t.Parallel()
+		probe := batch.ProbeIn(forced.Context())
+		before := probe.Shared()
+		histories.CheckUntil(t, batching, func() bool { return probe.Shared() > before })
+	})
 }
 
 func TestRedis(t *testing.T) {
