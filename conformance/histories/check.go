@@ -75,6 +75,11 @@ func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 		parallel:    cmp.Or(o.Parallel, DefaultParallel),
 		maxFailures: maxFailuresShown, htmlDir: *htmlFlag,
 	}
+	s.checkAndReport(t, handles)
+}
+
+func (s searchConfig) checkAndReport(t *testing.T, handles []driver.Driver) {
+	t.Helper()
 	found := s.checkHistories(t, handles)
 	for _, text := range found.reports {
 		t.Error(text)

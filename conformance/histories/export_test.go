@@ -9,9 +9,9 @@ import (
 // maxRounds ends the search for an event that a faulty driver never produces.
 const maxRounds = 100
 
-// CheckUntil checks rounds of concurrent histories on one handle until happened returns true, a history fails, or
-// maxRounds have run. It ignores the -histories.count flag, and the caller decides whether a missing event is a failure.
-func CheckUntil(t *testing.T, handle driver.Driver, happened func() bool) {
+// CheckUntil checks rounds of concurrent histories on one handle until happened returns true or a history fails. If the
+// event never happens, the test fails. The -histories.count and -histories.seed flags don't apply.
+func CheckUntil(t *testing.T, handle driver.Driver, event string, happened func() bool) {
 	t.Helper()
 
 	for round := range uint64(maxRounds) {
@@ -22,16 +22,10 @@ func CheckUntil(t *testing.T, handle driver.Driver, happened func() bool) {
 			maxFailures: maxFailuresShown,
 			htmlDir:     *htmlFlag,
 		}
-		found := search.checkHistories(t, []driver.Driver{handle})
-		t.Log(found.summary(search.seed))
-		for _, report := range found.reports {
-			t.Error(report)
-		}
-		if found.timedOut > 0 {
-			t.Errorf("got %d histories that took too long to check, want none", found.timedOut)
-		}
+		search.checkAndReport(t, []driver.Driver{handle})
 		if t.Failed() || happened() {
 			return
 		}
 	}
+	t.Errorf("got no %s in %d rounds, want at least one", event, maxRounds)
 }

@@ -82,7 +82,7 @@ func checkSQL(t *testing.T, place allstores.Place, first, others string) {
 		t.Parallel()
 		probe := batch.ProbeIn(forced.Context())
 		before := probe.Shared()
-		histories.CheckUntil(t, batching, func() bool { return probe.Shared() > before })
+		histories.CheckUntil(t, batching, "shared batch", func() bool { return probe.Shared() > before })
 	})
 }
 
