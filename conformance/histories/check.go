@@ -78,18 +78,6 @@ func checkConcurrent(t *testing.T, handles []driver.Driver, o Options) {
 	s.checkAndReport(t, handles)
 }
 
-func (s searchConfig) checkAndReport(t *testing.T, handles []driver.Driver) {
-	t.Helper()
-	found := s.checkHistories(t, handles)
-	for _, text := range found.reports {
-		t.Error(text)
-	}
-	t.Log(found.summary(s.seed))
-	if found.timedOut > 0 {
-		t.Errorf("could not check %d histories, because the search for a valid call order timed out", found.timedOut)
-	}
-}
-
 func (n *searchStats) summary(seed uint64) string {
 	return fmt.Sprintf("%d histories from seed %d: %d calls, %d of them without a response, %d takeovers, %d calls that returned ErrLost, "+
 		"%d histories that break a rule", n.histories, seed, n.calls, n.unansweredCalls, n.takeovers, n.errLostCalls, n.violations)
@@ -101,6 +89,18 @@ type searchConfig struct {
 	count, parallel int
 	maxFailures     int    // stop after this many histories break a rule
 	htmlDir         string // the directory for diagrams, or empty for none
+}
+
+func (s searchConfig) checkAndReport(t *testing.T, handles []driver.Driver) {
+	t.Helper()
+	found := s.checkHistories(t, handles)
+	for _, text := range found.reports {
+		t.Error(text)
+	}
+	t.Log(found.summary(s.seed))
+	if found.timedOut > 0 {
+		t.Errorf("could not check %d histories, because the search for a valid call order timed out", found.timedOut)
+	}
 }
 
 // checkHistories checks s.count histories. It stops early once s.maxFailures of them break a rule or time out.
