@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
+	github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
 	github.com/klauspost/compress v1.16.0
 )
 

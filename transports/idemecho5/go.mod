@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
+	github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
 	github.com/labstack/echo/v5 v5.0.0
 )
 

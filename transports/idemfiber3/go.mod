@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v3 v3.0.0
-	github.com/idem-go/idem v0.0.0-20270101230830-163bdd50c1da
+	github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
 	github.com/valyala/fasthttp v1.69.0
 )
 
