@@ -5,6 +5,7 @@ package engine_test
 import (
 	"context"
 	"io"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -131,21 +132,53 @@ func TestRetryIsNotRefusedAlongWithAnotherRequestThatUsesItsKey(t *testing.T) {
 	})
 }
 
-func TestCallsThatMayBelongToDifferentTenantsDoNotShareAReply(t *testing.T) {
+type tenantKey struct{}
+
+// tenantStore keeps each tenant's records apart, like a client whose hook selects a schema from the context.
+type tenantStore struct {
+	driver.Driver
+	traits.Holder
+
+	routing *traits.TenantRouting
+}
+
+func (s tenantStore) tenantOf(ctx context.Context) string {
+	return s.routing.Observe(ctx).Value(tenantKey{}).(string)
+}
+
+func (s tenantStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	// The delay lets a second call start following this one before the store reveals that it has tenants.
+	time.Sleep(time.Millisecond)
+	p.Key.Scope += s.tenantOf(ctx)
+	return s.Driver.Claim(ctx, p)
+}
+
+func (s tenantStore) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	p.Key.Scope += s.tenantOf(ctx)
+	return s.Driver.Complete(ctx, p)
+}
+
+func TestCallsOfDifferentTenantsDoNotShareAReply(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		log := new(traits.Log)
 		routing := traits.NewTenantRouting("", "driver", log)
-		store := withTraits{spy.New(t), traits.Hold(traits.Traits{Place: routing, Log: log})}
-		store.ClaimHooks = []spy.Hook{func(ctx context.Context, do func() error) error {
-			time.Sleep(time.Millisecond)
-			routing.Observe(ctx).Value("tenant")
-			return do()
-		}}
+		store := tenantStore{newMemory(t), traits.Hold(traits.Traits{Place: routing, Log: log}), routing}
 		op := operationOn(t, store, idem.AtLeastOnce)
-		first := startCall(t.Context(), op, sleeping(time.Second))
-		_ = call(t.Context(), op, succeed)
-		testenv.Must(t, <-first)
-		wantEqual(t, "claims", store.Claims.Load(), 2)
+
+		var calls sync.WaitGroup
+		for _, tenant := range []string{"ann", "bob"} {
+			calls.Go(func() {
+				ctx := context.WithValue(t.Context(), tenantKey{}, tenant)
+				got, err := idem.Execute(ctx, "pay-42", func(context.Context) (string, error) {
+					time.Sleep(time.Second)
+					return tenant, nil
+				}, idem.On(op))
+				if err != nil || got != tenant {
+					t.Errorf("got %q and %v, want %q", got, err, tenant)
+				}
+			})
+		}
+		calls.Wait()
 	})
 }

@@ -96,8 +96,15 @@ func TestFailureIsWithheldIfResumeMayStillFinishTheCall(t *testing.T) {
 func TestFailureIsReturnedIfTheDriverCannotResume(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
+		// One process leaves the call half done, with its input stored.
 		store := newMemory(t)
-		wantMatch(t, resumable(t, operationOn(t, store, idem.AtLeastOnce), failAfterAStep)(500), io.EOF)
-		wantMatch(t, call(t.Context(), lenientOperationOn(t, minimalDriver{store}, idem.AtLeastOnce), failAmbiguously, inCheckout), errUndeclared)
+		withResume := operationOn(t, store, idem.AtLeastOnce)
+		checkout := resumable(t, withResume, failAfterAStep)
+		wantMatch(t, checkout(500), io.EOF)
+
+		// The retry reaches a process whose driver has no way to postpone Resume.
+		withoutResume := lenientOperationOn(t, minimalDriver{store}, idem.AtLeastOnce)
+		err := call(t.Context(), withoutResume, failAmbiguously, inCheckout)
+		wantMatch(t, err, errUndeclared)
 	})
 }
