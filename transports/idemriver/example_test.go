@@ -3,6 +3,7 @@ package idemriver_test
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/riverqueue/river/rivertype"
 
@@ -13,7 +14,8 @@ import (
 
 func ExampleMiddleware() {
 	store, _ := idemmemory.New()
-	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
+	// Late retries come days apart. Under AtMostOnce, omit WithRetention, because the default is forever.
+	orders, _ := idem.New("orders", store, idem.AtLeastOnce, idem.WithRetention(7*24*time.Hour))
 	once, err := idemriver.Middleware(orders, idemriver.Arg("order_id"))
 	if err != nil {
 		fmt.Println(err)
