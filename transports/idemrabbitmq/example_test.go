@@ -32,9 +32,10 @@ func Example() {
 		return
 	}
 	ctx := context.Background()
-	for range 2 { // a program would range over the deliveries of its channel
+	// A program ranges over the deliveries from ch.ConsumeWithContext(ctx, …), so that canceling ctx also unsubscribes.
+	for range 2 {
 		m := amqp.Delivery{Acknowledger: printer{}, Headers: amqp.Table{"idempotency-key": "order-7"}}
-		if err := idemrabbitmq.Settle(ctx, m, handle(ctx, m)); err != nil {
+		if err := idemrabbitmq.Handle(ctx, m, handle); err != nil {
 			fmt.Println(err)
 		}
 	}
