@@ -148,3 +148,52 @@ func TestMessageReachesItsHandlerAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestBackOffOfZeroIsRefused(t *testing.T) {
+	t.Parallel()
+	_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{BackOff: []time.Duration{time.Second, 0}, MaxDeliver: 5})
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	err := idemnats.Run(ctx, consumer, 1, nil)
+	if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "BackOff") {
+		t.Errorf("got %v, want ErrConfig about BackOff", err)
+	}
+}
+
+func TestOnlyTheLastFailedDeliveryIsReportedAsADeadLetter(t *testing.T) {
+	t.Parallel()
+	const failures = 2
+	for maxDeliver, deadLetters := range map[int]int{0: 0, failures: 1, failures + 1: 0} {
+		_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxDeliver: maxDeliver})
+		var log testenv.Log
+		op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+		ctx, stop := context.WithCancel(t.Context())
+		runs := 0
+		handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(context.Context, jetstream.Msg) error {
+			runs++
+			if runs == failures {
+				stop()
+			}
+			return errors.New("no such customer")
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, idemnats.Run(ctx, consumer, 1, handle))
+		log.WantLines(t, deadLetters, "idem: dead letter", "order-7")
+	}
+}
+
+func TestLastDeliveryThatAStopRefusesIsReportedAsADeadLetter(t *testing.T) {
+	t.Parallel()
+	_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxDeliver: 1})
+	var log testenv.Log
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+	handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(context.Context, jetstream.Msg) error { return nil })
+	testenv.Must(t, err)
+
+	ctx, stop := context.WithCancel(t.Context())
+	testenv.Must(t, idemnats.Run(ctx, consumer, 1, func(ctx context.Context, m jetstream.Msg) idemqueue.Decision {
+		stop()
+		return handle(ctx, m)
+	}))
+	log.WantLines(t, 1, "idem: dead letter", "order-7")
+}
