@@ -2,6 +2,7 @@ package rpc_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -23,10 +24,9 @@ import (
 )
 
 // serveCheck serves a method that begins with the function first, and returns a function that calls
-// the method with a fixed key.
-func serveCheck(t *testing.T, protected bool, first func(context.Context) error) func() error {
+// the method with a fixed key. The interceptors in chain run before idem's.
+func serveCheck(t *testing.T, protected bool, first func(context.Context) error, chain ...grpc.UnaryServerInterceptor) func(...grpc.CallOption) error {
 	t.Helper()
-	var chain []grpc.UnaryServerInterceptor
 	if protected {
 		op := stores.Operation(t, "checks", stores.Memory(t), idem.AtLeastOnce)
 		protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{healthpb.Health_Check_FullMethodName: op}, idemgrpc.WithoutPrincipal())
@@ -46,8 +46,8 @@ func serveCheck(t *testing.T, protected bool, first func(context.Context) error)
 	conn, err := grpc.NewClient(l.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
-	return func() error {
-		_, err := healthpb.NewHealthClient(conn).Check(metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k"), &healthpb.HealthCheckRequest{})
+	return func(opts ...grpc.CallOption) error {
+		_, err := healthpb.NewHealthClient(conn).Check(metadata.AppendToOutgoingContext(t.Context(), idemgrpc.KeyEntry, "k"), &healthpb.HealthCheckRequest{}, opts...)
 		return err
 	}
 }
@@ -81,5 +81,27 @@ func TestStatusThatIsMarkedAsTransientIsNotStored(t *testing.T) {
 		if got := status.Code(check()); got != want {
 			t.Errorf("got %v, want %v", got, want)
 		}
+	}
+}
+
+func TestHandlerThatOutlastsAnOuterTimeoutStillSendsItsMetadata(t *testing.T) {
+	t.Parallel()
+	var expire context.CancelFunc
+	timeout := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		ctx, expire = context.WithCancel(ctx)
+		return handle(ctx, req)
+	}
+	check := serveCheck(t, true, func(ctx context.Context) error {
+		expire()
+		return errors.Join(
+			grpc.SetHeader(ctx, metadata.Pairs("payment", "7")),
+			grpc.SendHeader(ctx, metadata.Pairs("region", "eu")),
+			grpc.SetTrailer(ctx, metadata.Pairs("cost", "3")))
+	}, timeout)
+
+	var header, trailer metadata.MD
+	testenv.Must(t, check(grpc.Header(&header), grpc.Trailer(&trailer)))
+	if got, want := fmt.Sprint(header["payment"], header["region"], trailer["cost"]), "[7] [eu] [3]"; got != want {
+		t.Errorf("got the metadata %s, want %s", got, want)
 	}
 }
