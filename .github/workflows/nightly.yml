@@ -31,6 +31,8 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: scripts/install-programs
       - run: make test-all PARTS=${{ matrix.part }}
+        env:
+          IDEM_TEST_REPORT: "1" # unlike a pull request, main needs a current conformance/REPORT.md
 
   # The other jobs get the newest MySQL, from Debian unstable.
   older-mysql:
