@@ -50,7 +50,7 @@ func handlerOf[M any](s *service, key idem.KeyFunc[M], body func(M) string) (fun
 	return idemqueue.Handler(s.op, "book", key, func(ctx context.Context, m M) error { return s.book(ctx, body(m)) }, s.opts...)
 }
 
-func natsQueue(t *testing.T, orders []order) queue {
+func natsConsumer(t *testing.T, orders []order, maxDeliver int) jetstream.Consumer {
 	t.Helper()
 	topic := testenv.UniqueName()
 	nc, js := connect(t.Context(), natsBroker.start(t, topic))
@@ -62,9 +62,18 @@ func natsQueue(t *testing.T, orders []order) queue {
 	testenv.Must(t, err)
 	config := consumer.CachedInfo().Config
 	config.AckWait = 10 * time.Second // a message without a key must not be delivered again because the machine is slow
+	config.MaxDeliver = maxDeliver
 	consumer, err = js.UpdateConsumer(t.Context(), topic, config)
 	testenv.Must(t, err)
+	return consumer
+}
 
+func natsQueue(t *testing.T, orders []order) queue {
+	t.Helper()
+	return runNATS(natsConsumer(t, orders, -1))
+}
+
+func runNATS(consumer jetstream.Consumer) queue {
 	return func(ctx context.Context, s *service) error {
 		handle, err := handlerOf(s, idemnats.Header(keyHeader), func(m jetstream.Msg) string { return string(m.Data()) })
 		if err != nil {
@@ -76,13 +85,33 @@ func natsQueue(t *testing.T, orders []order) queue {
 
 func rabbitQueue(t *testing.T, orders []order) queue {
 	t.Helper()
+	return rabbitQueueWith(t, orders, nil, subscribeUntilStop)
+}
+
+// subscribeFunc returns a queue's deliveries to a consumer that stops when ctx is done.
+type subscribeFunc func(ctx context.Context, ch *amqp.Channel, topic string) (<-chan amqp.Delivery, error)
+
+func subscribeUntilStop(ctx context.Context, ch *amqp.Channel, topic string) (<-chan amqp.Delivery, error) {
+	return ch.ConsumeWithContext(ctx, topic, "", false, false, false, false, nil)
+}
+
+func rabbitQueueWith(t *testing.T, orders []order, args amqp.Table, subscribe subscribeFunc) queue {
+	t.Helper()
 	topic := testenv.UniqueName()
-	address := rabbitBroker.start(t, topic)
-	testenv.Must(t, onChannel(address, func(ch *amqp.Channel) (err error) {
+	address := declareRabbitQueue(t, topic, args)
+	testenv.Must(t, onChannel(address, func(ch *amqp.Channel) error {
+		// Without confirmations, a quorum queue can miss messages that are sent just before the channel closes.
+		testenv.Must(t, ch.Confirm(false))
+		confirmations := ch.NotifyPublish(make(chan amqp.Confirmation, len(orders)))
 		for _, o := range orders {
-			err = errors.Join(err, ch.PublishWithContext(t.Context(), "", topic, true, false, amqp.Publishing{MessageId: o.Key, Body: []byte(o.Body)}))
+			testenv.Must(t, ch.PublishWithContext(t.Context(), "", topic, true, false, amqp.Publishing{MessageId: o.Key, Body: []byte(o.Body)}))
 		}
-		return errors.Join(err, ch.Close())
+		for range orders {
+			if confirmation := <-confirmations; !confirmation.Ack {
+				return errors.New("the broker refused an order")
+			}
+		}
+		return ch.Close()
 	}))
 
 	return func(ctx context.Context, s *service) error {
@@ -94,7 +123,7 @@ func rabbitQueue(t *testing.T, orders []order) queue {
 			if err := ch.Qos(workers, 0, false); err != nil {
 				return err
 			}
-			deliveries, err := ch.ConsumeWithContext(ctx, topic, "", false, false, false, false, nil)
+			deliveries, err := subscribe(ctx, ch, topic)
 			if err != nil {
 				return err
 			}
@@ -155,7 +184,9 @@ func streamsQueue(t *testing.T, orders []order) queue {
 }
 
 // watermillQueue delivers all orders to each consumer, as a broker does that has lost every acknowledgement.
-func watermillQueue(_ *testing.T, orders []order) queue {
+func watermillQueue(_ *testing.T, orders []order) queue { return runWatermill(orders) }
+
+func runWatermill(orders []order, outer ...message.HandlerMiddleware) queue {
 	return func(ctx context.Context, s *service) error {
 		bus := gochannel.NewGoChannel(gochannel.Config{Persistent: true}, watermill.NopLogger{})
 		router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
@@ -171,6 +202,7 @@ func watermillQueue(_ *testing.T, orders []order) queue {
 			return err
 		}
 
+		router.AddMiddleware(outer...)
 		router.AddMiddleware(poison, once)
 		router.AddConsumerHandler("book", "orders", bus, func(m *message.Message) error { return s.book(m.Context(), string(m.Payload)) })
 		return errors.Join(router.Run(ctx), bus.Close())

@@ -15,18 +15,7 @@ var rabbitBroker = broker{
 	pause: 500 * time.Millisecond,
 	start: func(t *testing.T, topic string) string {
 		t.Helper()
-		address := testenv.Backend(t, testenv.RabbitMQ)
-		testenv.Must(t, onChannel(address, func(ch *amqp.Channel) error {
-			_, err := ch.QueueDeclare(topic, true, false, false, false, nil)
-			return err
-		}))
-		t.Cleanup(func() {
-			testenv.Must(t, onChannel(address, func(ch *amqp.Channel) error {
-				_, err := ch.QueueDelete(topic, false, false, false)
-				return err
-			}))
-		})
-		return address
+		return declareRabbitQueue(t, topic, nil)
 	},
 	publish: func(ctx context.Context, do task, keys []string) error {
 		return onChannel(do.Address, func(ch *amqp.Channel) error {
@@ -85,6 +74,23 @@ var rabbitBroker = broker{
 		})
 		return n, err
 	},
+}
+
+// declareRabbitQueue creates a queue for the duration of the test, and returns the broker's address.
+func declareRabbitQueue(t *testing.T, name string, args amqp.Table) string {
+	t.Helper()
+	address := testenv.Backend(t, testenv.RabbitMQ)
+	testenv.Must(t, onChannel(address, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare(name, true, false, false, false, args)
+		return err
+	}))
+	t.Cleanup(func() {
+		testenv.Must(t, onChannel(address, func(ch *amqp.Channel) error {
+			_, err := ch.QueueDelete(name, false, false, false)
+			return err
+		}))
+	})
+	return address
 }
 
 func onChannel(address string, f func(ch *amqp.Channel) error) error {

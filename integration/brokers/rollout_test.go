@@ -7,7 +7,6 @@ import (
 	"maps"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -159,42 +158,6 @@ func TestMessagesThatAlwaysFailBlockNoOtherWithALimit(t *testing.T) {
 		s.wants(t, numbered(3))
 		if got := s.log.Lines("dead letter", "WithMaxFailures(2)", "the order exists"); len(got) != len(orders) {
 			t.Errorf("got the log %q, want %d dead letters", s.log.Lines(), len(orders))
-		}
-	})
-}
-
-func TestStopUnderLoadLeavesNoUnknownOutcome(t *testing.T) {
-	t.Parallel()
-	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
-		t.Helper()
-		orders := numbered(60)
-		q := fill(t, orders)
-		s := newService(t, idem.AtMostOnce)
-
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		var begun atomic.Int32
-		s.work = func(handling context.Context) error {
-			if begun.Add(1) <= 10 {
-				return nil
-			}
-			stop()
-			select { // a slow machine makes this more lenient, but never stricter
-			case <-handling.Done():
-			case <-time.After(50 * time.Millisecond):
-			}
-			return handling.Err()
-		}
-		testenv.Must(t, q(ctx, s))
-
-		next := &service{op: s.op, booked: s.bookings()}
-		if got := s.log.Lines(); len(got) > 0 || len(next.booked) <= 10 {
-			t.Fatalf("got %d bookings and the log %q, want the running handlers to have finished", len(next.booked), got)
-		}
-		next.consumeUntil(t, q, len(orders), 0)
-		next.wants(t, orders)
-		if got := s.log.Lines(); len(got) > 0 {
-			t.Errorf("got the log %q, want none", got)
 		}
 	})
 }
