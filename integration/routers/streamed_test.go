@@ -2,6 +2,7 @@ package routers_test
 
 import (
 	"bufio"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"net"
@@ -79,6 +80,30 @@ func TestStreamedBodyThatHTTPMiddlewarePeekedAtReachesAProtectedHandler(t *testi
 			}
 		})
 	}
+}
+
+func TestStreamedBodyThatHTTPMiddlewareDecodedReachesTheHandler(t *testing.T) {
+	t.Parallel()
+	for router, newServer := range streamingServers {
+		t.Run(router, func(t *testing.T) {
+			t.Parallel()
+			protect, err := idemhttp.New(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+			testenv.Must(t, err)
+			server := newServer(func(next http.Handler) http.Handler { return decodeHexBody(protect(next)) })
+
+			_, body, _ := strings.Cut(postOrder(t, server, "Idempotency-Key: k\r\n", len(streamedOrder)), "\r\n\r\n")
+			if hex.EncodeToString([]byte(body)) != streamedOrder {
+				t.Errorf("got %d bytes, want the %d decoded ones", len(body), hex.DecodedLen(len(streamedOrder)))
+			}
+		})
+	}
+}
+
+func decodeHexBody(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Body = io.NopCloser(hex.NewDecoder(r.Body))
+		next.ServeHTTP(w, r)
+	})
 }
 
 func peekAtBody(next http.Handler) http.Handler {
