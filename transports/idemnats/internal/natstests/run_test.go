@@ -149,14 +149,20 @@ func TestMessageReachesItsHandlerAgain(t *testing.T) {
 	}
 }
 
-func TestBackOffOfZeroIsRefused(t *testing.T) {
+func TestConsumerWithNoTimeToAcknowledgeIsRefused(t *testing.T) {
 	t.Parallel()
-	_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{BackOff: []time.Duration{time.Second, 0}, MaxDeliver: 5})
-	ctx, stop := context.WithCancel(t.Context())
-	stop()
-	err := idemnats.Run(ctx, consumer, 1, nil)
-	if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "BackOff") {
-		t.Errorf("got %v, want ErrConfig about BackOff", err)
+	for name, config := range map[string]jetstream.ConsumerConfig{
+		"BackOff of zero":        {BackOff: []time.Duration{time.Second, 0}, MaxDeliver: 5},
+		"BackOff without a unit": {BackOff: []time.Duration{1, 5, 30}, MaxDeliver: 5},
+		"AckWait without a unit": {AckWait: 2},
+	} {
+		_, consumer := consumerOfOne(t, config)
+		ctx, stop := context.WithCancel(t.Context())
+		stop()
+		err := idemnats.Run(ctx, consumer, 1, nil)
+		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "AckWait or BackOff") {
+			t.Errorf("%s: got %v, want an ErrConfig that names the settings", name, err)
+		}
 	}
 }
 
