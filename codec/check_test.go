@@ -1,8 +1,10 @@
 package codec_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
+	"image"
 	"math/big"
 	"net"
 	"net/netip"
@@ -144,6 +146,39 @@ func TestTypesThatWouldChangeAreRefused(t *testing.T) {
 		{json.RawMessage{}, true, true},
 		{struct{}{}, true, true},
 		{[0]int{}, true, true},
+		{generatedModel{}, true, true},
+		{opaqueModel{}, false, false},
+		{struct{ rejectsText }{}, false, false},
+		{voucher{}, true, false},
+		{struct{ secret }{}, false, false},
+		{struct{ id }{}, false, false},
+		{struct{ marker }{}, true, true},
+		{struct{ mark marker }{}, false, false},
+		{struct{ time.Month }{}, true, true},
+		{struct{ image.Point }{}, true, true},
+		{pair[int, context.Context]{}, true, false},
+		{besideFee[chan int]{}, false, false},
+		{besideFee[struct{}]{}, true, true},
+		{besideFee[context.Context]{}, true, true},
+		{struct {
+			Fee
+			Points `json:"-"`
+		}{}, true, true},
+		{struct {
+			*base
+			A int
+		}{}, false, false},
+		{rivalMethods{}, false, false},
+		{struct {
+			A int
+			C chan int `json:"-,"` //nolint:staticcheck // the field's name is a hyphen
+		}{}, false, false},
+		{struct {
+			Public `json:"public"`
+			Points `json:"-"      msgpack:"-"`
+			X      int
+			parent *base
+		}{}, true, true},
 	} {
 		typ := reflect.TypeOf(row.v)
 		if typ == reflect.TypeFor[*[]int]() {

@@ -53,7 +53,8 @@ func TestAmbiguousDocumentsAreRefused(t *testing.T) {
 	for _, doc := range []string{
 		``, `{`, `[1,`, `{"a":1,"a":1}`, `{"a":1,"\u0061":2}`, `{"x":{"a":1,"a":2}}`, `1 2`, `{} {}`, `nul`, `01`, `{"a"}`,
 		`"\ud800"`, `"\udc00\ud800"`, `"\ud800x"`, `"\ud800\u0041"`, "\"\xff\"", "{\"\xed\xa0\x80\":1}", `{"\udfff":1}`,
-		`1e99999999999999999999`, `1e2147483648`,
+		`1e99999999999999999999`, `1e2147483648`, `1e1073741825`, `1e-1073741825`,
+		strings.Repeat("[", 1001) + strings.Repeat("]", 1001),
 		strings.Repeat("[", 2000) + strings.Repeat("]", 2000),
 	} {
 		if got, err := canonical.Append(nil, []byte(doc)); err == nil {
@@ -120,4 +121,12 @@ func FuzzAppend(f *testing.F) {
 			t.Fatalf("%q: %q and %q, %v", doc, first, again, err)
 		}
 	})
+}
+
+func TestDocumentMayBeNestedAThousandLevelsDeep(t *testing.T) {
+	t.Parallel()
+	doc := strings.Repeat("[", 1000) + strings.Repeat("]", 1000)
+	if got, err := canonical.Append(nil, []byte(doc)); err != nil || string(got) != doc {
+		t.Errorf("got %.20s and %v, want the document unchanged", got, err)
+	}
 }

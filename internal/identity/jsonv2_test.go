@@ -141,3 +141,18 @@ func TestInvalidUTF8IsRejectedWhereMarshalJSONIsNotCalled(t *testing.T) {
 		}
 	}
 }
+
+type asEscapeInList struct{}
+
+func (asEscapeInList) json() string { return `["\ufffd"]` }
+
+func TestJSONOfAnotherShapeIsComparedAsWrittenUnlessItMayHideInvalidText(t *testing.T) {
+	t.Parallel()
+	// Without the amount, nothing would need correcting, and the original JSON would be hashed.
+	corrected := []any{pointMapAs[asObject]{{1, 2}: 3}, structAs[asString]{}, Amount{5}}
+	wantComparedAs(t, `[{"a": [1], "b": {"c": 2}}, "text", {"\u0000cents": 5}]`, corrected)
+
+	for _, request := range []any{listAs[asEscape]{}, listAs[asEscapeInList]{}, mapAs[asEscapeInList]{}} {
+		wantRejected(t, "invalid UTF-8", request)
+	}
+}

@@ -1,6 +1,10 @@
 package outcome
 
-import "testing"
+import (
+	"reflect"
+	"testing"
+	"time"
+)
 
 func TestMajorVersionsDoNotCountInNames(t *testing.T) {
 	t.Parallel()
@@ -34,5 +38,37 @@ func TestCompilersNumberForALocalTypeDoesNotCount(t *testing.T) {
 		if got := own.Match(stored); got != want {
 			t.Errorf("stored as %s: got the match %d, want %d", stored, got, want)
 		}
+	}
+}
+
+func TestOnlyAPartWithAFixedNameMayHaveBeenRenamed(t *testing.T) {
+	t.Parallel()
+	own := &Type{
+		Name:   TypeName(reflect.TypeFor[map[time.Month][]batchOf[[]int]]()),
+		Former: []string{"shop/v2.Calendar"},
+		Fixed: map[reflect.Type][]string{
+			reflect.TypeFor[time.Month]():     {"month", "shop.Month[[]int]"},
+			reflect.TypeFor[batchOf[[]int]](): {"batch", "shop.Batch"},
+		},
+	}
+	for stored, want := range map[string]Match{
+		"shop/v3.Calendar":                    Same,
+		"map[time.Month][]shop.Batch":         Same,
+		"map[shop.Month[[]int]][]shop.Batch":  Same,
+		"map[time.Month][]shop.Page[[]int64]": Possibly,
+		"map[int][]shop.Batch":                Other,
+		"map[time.Month][]time.Month":         Other,
+	} {
+		if got := own.Match(stored); got != want {
+			t.Errorf("stored as %s: got the match %d, want %d", stored, got, want)
+		}
+	}
+}
+
+func TestTypeHasItsFormerNames(t *testing.T) {
+	t.Parallel()
+	own := &Type{Name: "receipt", Former: []string{"shop.Receipt"}}
+	if !own.Has("shop.Receipt") {
+		t.Errorf("%+v doesn't have its former name", own)
 	}
 }

@@ -53,3 +53,39 @@ func TestRenamedFieldIsWholeOnlyIfItsValueHasArrived(t *testing.T) {
 		}
 	}
 }
+
+func TestDroppedValueIsFoundInEveryEncoding(t *testing.T) {
+	t.Parallel()
+	const (
+		field    = "\xa1a\x05"
+		zeroTime = "\xc7\x0c\x01\xff\xff\xff\xf1\x88\x6e\x09\x00\x00\x00\x00\x00"
+	)
+	for _, row := range []struct {
+		codec, stored, again string
+		whole                bool
+	}{
+		{"msgpack", "\xde\x00\x01" + field, "\x80", false},
+		{"msgpack", "\xdf\x00\x00\x00\x01" + field, "\x80", false},
+		{"msgpack", "\xdc\x00\x01\x81" + field, "\x91\x80", false},
+		{"msgpack", "\xdd\x00\x00\x00\x01\x81" + field, "\x91\x80", false},
+		{"msgpack", "\x82\x01\x81" + field + "\x02\x80", "\x82\x01\x80\x02\x80", false},
+		{"msgpack", "\x81\xa1a\xd6\xff\x00\x00\x00\x07", "\x80", false},
+		{"msgpack", "\x81\xa1a\xd4\x03\x00", "\x80", false},
+		{"msgpack", "\x81\xa1a" + zeroTime, "\x80", true},
+		{"json", `{"a": [5, 0]}`, `{}`, false},
+		{"json", `{"a": null}`, `{}`, true},
+		{"json", `{"a": 5}`, `"5"`, true},
+		{"json", `{"a": 5}`, `""`, false},
+		{"json", `{"a": "0"}`, `{"b": 0}`, false},
+		{"json", `{"a": [5, 0]}`, `{"b": [5, 0]}`, true},
+		{"other", "ab", "a", false},
+		{"other", "ab", "ba", true},
+		{"other", "1x", "1", false},
+		{"other", `[1, 2]`, `[1,2]`, true},
+		{"other", `[1, 2]`, `[1]`, false},
+	} {
+		if err := CheckWhole(row.codec, []byte(row.stored), []byte(row.again)); (err == nil) != row.whole {
+			t.Errorf("%s: %+q became %+q: got %v, want whole: %t", row.codec, row.stored, row.again, err, row.whole)
+		}
+	}
+}

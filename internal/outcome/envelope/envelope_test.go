@@ -49,7 +49,10 @@ func TestNewerFormatHasItsOwnError(t *testing.T) {
 	if _, err := envelope.Parse([]byte{2, 0, 1, 0, 0, 0}); !errors.Is(err, envelope.ErrNewer) {
 		t.Error(err)
 	}
-	for _, data := range [][]byte{nil, {1}, {0, 0, 1}, {1, 9, 1, 0, 0, 0}, {1, 1}, {1, 2, 1, 0x61, 5}, {1, 0, 9, 0, 0, 0}, {1, 0, 1, 0xff, 0xff, 0xff, 0x7f}, {1, 0, 1, 5, 'a'}} {
+	for _, data := range [][]byte{
+		{0, 0, 1, 0, 0, 0}, {1, 0, 0, 0, 0, 0},
+		nil, {1}, {0, 0, 1}, {1, 9, 1, 0, 0, 0}, {1, 1}, {1, 2, 1, 0x61, 5}, {1, 0, 9, 0, 0, 0}, {1, 0, 1, 0xff, 0xff, 0xff, 0x7f}, {1, 0, 1, 5, 'a'},
+	} {
 		if _, err := envelope.Parse(data); !errors.Is(err, envelope.ErrMalformed) {
 			t.Errorf("% x: %v", data, err)
 		}
