@@ -157,6 +157,7 @@ func TestTypesThatWouldChangeAreRefused(t *testing.T) {
 		{struct{ time.Month }{}, true, true},
 		{struct{ image.Point }{}, true, true},
 		{pair[int, context.Context]{}, true, false},
+		{pair[int, textValue]{}, false, false},
 		{besideFee[chan int]{}, false, false},
 		{besideFee[struct{}]{}, true, true},
 		{besideFee[context.Context]{}, true, true},

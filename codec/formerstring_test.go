@@ -99,3 +99,13 @@ func TestRegisteredFormIsNeverParsedAsText(t *testing.T) {
 	amount := hexCents{lenientCents{0x1250}}
 	wantReadAs(t, amount, amount)
 }
+
+func TestRegisteredFormIsNotParsedAsTextIfMarshalBinaryFails(t *testing.T) {
+	t.Parallel()
+	// The embedded UnmarshalText rejects every string, so only the registered decoder can read one.
+	type registered struct{ binaryOnly }
+	msgpack.Register(registered{},
+		func(e *msgpack.Encoder, _ reflect.Value) error { return e.EncodeNil() },
+		func(d *msgpack.Decoder, _ reflect.Value) error { return d.Skip() })
+	wantReadAs(t, "1250", registered{})
+}

@@ -2,6 +2,8 @@ package codec_test
 
 import (
 	"encoding/binary"
+	"math"
+	"reflect"
 	"slices"
 	"sort"
 	"strings"
@@ -108,4 +110,28 @@ func wantSameMemoryLimit[T any](t *testing.T, last T) {
 	padded(firstRefused - 1).wantRead(t)
 	// Writing is a few bytes stricter for a type with JSON methods.
 	padded(firstRefused + 1).wantUnreadable(t)
+}
+
+func TestEmptyContainersInInterfacesKeepTheirMemoryLimit(t *testing.T) {
+	t.Parallel()
+	// Each container's stored byte pays for the container, but not for the interface around it. Those interfaces must fit into
+	// the fixed allowance, plus what the list's three-byte header adds.
+	const allowance = 32<<10 + 3*32
+	most := allowance / int(reflect.TypeFor[any]().Size())
+	for _, empty := range []any{[]any{}, map[string]any{}} {
+		wantKept(t, codec.MessagePack(), slices.Repeat([]any{empty}, most))
+		_, err := store(slices.Repeat([]any{empty}, most+1))
+		testenv.WantMessage(t, err, "too much memory")
+	}
+}
+
+func TestLengthThatNoHeaderCanHoldIsRefused(t *testing.T) {
+	t.Parallel()
+	length := int64(1 << 32)
+	if length > math.MaxInt {
+		t.Skip("no slice is that long on a 32-bit platform")
+	}
+	// These elements take no memory, and encoding the first one would fail with another error.
+	_, err := store(make([]binaryOnly, length))
+	testenv.WantMessage(t, err, "4 GiB or more")
 }

@@ -84,6 +84,7 @@ func TestValuesKeepTheirStoredBytes(t *testing.T) {
 		{new(any), "\xd4\x03\x00"},
 		{new(net.IP), "\xc4\x00"},
 		{[]grade{1}, "\x91\xc4\x01B"},
+		{euro, "\xc4\x03EUR"},
 		{selfCoded[int64]{1}, "\x01"},
 		{nullableCents{new(int)}, "\xc4\x010"},
 		{withCents[grade]{}, "\x81\xa1V\xc4\x01A"},
@@ -300,4 +301,19 @@ func TestZonesWithTheSameOffsetStayDistinct(t *testing.T) {
 	local := time.Unix(7, 0)
 	_, offset := local.Zone()
 	wantKept(t, codec.MessagePack(), []time.Time{local, local.In(time.FixedZone("A", offset)), local.In(time.FixedZone("B", offset))})
+}
+
+func TestSkippedFieldIsReportedOnlyForTheValueThatHadIt(t *testing.T) {
+	t.Parallel()
+	decoder := codec.MessagePack().(interface {
+		DecodeSkipping(data []byte, v any) (bool, error)
+	})
+	// Decoders are pooled, so repeat this to reach one that was used before.
+	for range 10 {
+		for stored, want := range map[string]bool{"\x81\xa1Y\x05": true, "\x81\xa1X\x05": false} {
+			if got, err := decoder.DecodeSkipping([]byte(stored), new(Public)); err != nil || got != want {
+				t.Fatalf("%+q: got %t and %v, want %t", stored, got, err, want)
+			}
+		}
+	}
 }

@@ -3,6 +3,7 @@
 package codec_test
 
 import (
+	"encoding"
 	"encoding/json"
 
 	"github.com/vmihailenco/msgpack/v5"
@@ -119,3 +120,24 @@ type binaryOnly struct{ rejectsText }
 
 func (*binaryOnly) MarshalBinary() ([]byte, error) { return nil, errRejected }
 func (*binaryOnly) UnmarshalBinary([]byte) error   { return nil }
+
+// textValue has a matching pair of methods, but no concrete type to decode into.
+type textValue interface {
+	encoding.TextMarshaler
+	encoding.TextUnmarshaler
+}
+
+// unit is identified by its address, so its method mustn't be called on a copy.
+type unit struct{ decimals int }
+
+var (
+	euro      = &unit{decimals: 2}
+	unitNames = map[*unit]string{euro: "EUR"}
+)
+
+func (u *unit) MarshalText() ([]byte, error) { return []byte(unitNames[u]), nil }
+
+func (u *unit) UnmarshalText([]byte) error {
+	*u = *euro
+	return nil
+}

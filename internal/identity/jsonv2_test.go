@@ -156,3 +156,32 @@ func TestJSONOfAnotherShapeIsComparedAsWrittenUnlessItMayHideInvalidText(t *test
 		wantRejected(t, "invalid UTF-8", request)
 	}
 }
+
+type mapOf[V any] map[string]V
+
+func (mapOf[V]) MarshalJSONTo(e *jsontext.Encoder) error { return write[asObject](e) }
+
+func TestMapWithNothingToCorrectGainsNoMemberForAKeyThatItsJSONOmits(t *testing.T) {
+	t.Parallel()
+	type padded struct {
+		Sum int
+		_   int
+	}
+	for _, plain := range []any{mapOf[int]{"z": 0}, mapOf[Net]{"z": {}}, mapOf[padded]{"z": {}}, mapOf[ownVersion]{"z": {}}} {
+		wantComparedAs(t, `[{"a": [1], "b": {"c": 2}}, {"\u0000cents": 5}]`, []any{plain, Amount{5}})
+	}
+}
+
+type (
+	asEmptyName         struct{}
+	asEscapeInEmptyName struct{}
+)
+
+func (asEmptyName) json() string         { return `{"":{}}` }
+func (asEscapeInEmptyName) json() string { return `{"":"\ufffd"}` }
+
+func TestKeyWithoutANameIsNotMistakenForTheEmptyName(t *testing.T) {
+	t.Parallel()
+	wantComparedAs(t, `{"value.": {}}`, of(pointMapAs[asEmptyName]{{1, 2}: Amount{5}}), "value.")
+	wantRejected(t, "invalid UTF-8", pointMapAs[asEscapeInEmptyName]{{1, 2}: jsontext.Value(`1`)})
+}

@@ -69,6 +69,7 @@ func TestUnusualTypesKeepTheirFingerprints(t *testing.T) {
 		{ownObject{Amount{5}}, `{"Fee": ` + five + `}`},
 		{ownLocked{Sum: 5}, `{"Sum": 5}`},
 		{new(ownDate), `"today"`},
+		{[]json.Marshaler{time.Unix(7, 0).In(time.FixedZone("CET", 3600))}, `["1970-01-01T00:00:07Z"]`},
 		{[]context.Context{context.Background()}, `[{}]`},
 		{[]fmt.Stringer{time.May}, `[{"\u0000Month": 5}]`},
 		{[]fmt.Stringer{noFields{}}, `[{"\u0000noFields": {}}]`},
@@ -122,12 +123,15 @@ func (noFields) String() string { return "" }
 func TestFieldIsComparedUnderItsOwnNameIfJSONIgnoresItsTag(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"€", "a'b"} {
-		field := reflect.StructField{Name: "Fee", Type: reflect.TypeFor[Amount](), Tag: reflect.StructTag(`json:"` + name + `"`)}
-		request := reflect.New(reflect.StructOf([]reflect.StructField{field})).Interface()
-		// Since Go 1.27, encoding/json takes a name from these tags.
-		if _, ignoresTag := membersOf(request)["Fee"]; ignoresTag {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			field := reflect.StructField{Name: "Fee", Type: reflect.TypeFor[Amount](), Tag: reflect.StructTag(`json:"` + name + `"`)}
+			request := reflect.New(reflect.StructOf([]reflect.StructField{field})).Interface()
+			if _, ignoresTag := membersOf(request)["Fee"]; !ignoresTag {
+				t.Skip("since Go 1.27, encoding/json takes a name from this tag instead of ignoring it")
+			}
 			wantComparedAs(t, `{"Fee": {"\u0000cents": 0}}`, request)
-		}
+		})
 	}
 }
 
@@ -160,4 +164,14 @@ func TestRawJSONDoesNotExcuseInvalidTextInAFieldBesideIt(t *testing.T) {
 func TestInvalidTextIsRejectedUnderAKeyWhoseNameChanges(t *testing.T) {
 	t.Parallel()
 	wantRejected(t, "invalid UTF-8", map[*drainingText]string{{"rent"}: "\xff"})
+}
+
+func TestUnexportedValueThatIsTooDeepToDecodeIsRejected(t *testing.T) {
+	t.Parallel()
+	type list []list
+	var deep list
+	for range 10_001 {
+		deep = list{deep}
+	}
+	wantRejected(t, "exceeded max depth", of(besideHidden[int, list]{hidden: deep}))
 }

@@ -23,6 +23,7 @@ func TestMajorVersionsDoNotCountInNames(t *testing.T) {
 		{"[]example.com/sdk/v85.Charge", "example.com/sdk/v85.Charge", Other},
 		{"[2]int", "[3]int", Other},
 		{"int", "int64", Other},
+		{"shop.Page", "shop.Page[int]", Other},
 		{"int", "", Other},
 	} {
 		if got := (&Type{Name: row.own}).Match(row.stored); got != row.want {
