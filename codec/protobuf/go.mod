@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
+require github.com/idem-go/idem v0.0.0-20270102082819-f07f74b6d073
 
 require google.golang.org/protobuf v1.33.0
 

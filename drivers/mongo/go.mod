@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
+require github.com/idem-go/idem v0.0.0-20270102082819-f07f74b6d073
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 

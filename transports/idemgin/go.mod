@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20270102031739-b97cf4e94db4
+	github.com/idem-go/idem v0.0.0-20270102082819-f07f74b6d073
 )
 
 require (
