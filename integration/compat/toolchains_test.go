@@ -12,7 +12,7 @@ import (
 
 // toolchains are the versions of Go on either side of the change that made json.RawMessage an alias. The go command downloads
 // the ones that are missing.
-var toolchains = []string{"go1.26.8", "go1.27.5"}
+var toolchains = []string{"go1.26.8", "go1.27.3"}
 
 func TestRawJSONOfAReleaseIsReadWithEveryToolchain(t *testing.T) {
 	t.Parallel()
