@@ -81,3 +81,38 @@ func TestSagasNewInputFieldNeedsOmitzero(t *testing.T) {
 		expect(t, "charges", s.bank.charges(), "tea")
 	})
 }
+
+// wrappingAPayment is a version whose wrapped function takes a struct, so that options can list its fields.
+func wrappingAPayment(opts ...idem.WrapOption) version {
+	return func(p *process) endpoint {
+		pay := must(idem.Wrap(p.ordersOp(), "pay", idem.KeyOf(func(in orderPayment) string { return in.Order }),
+			func(ctx context.Context, in orderPayment) (string, error) { return p.fulfill(ctx, in.Order) }, opts...))
+		return func(ctx context.Context, order string) (string, error) {
+			return pay(ctx, orderPayment{Order: order, Cents: 5})
+		}
+	}
+}
+
+type orderPayment struct {
+	Order string
+	Cents int
+}
+
+func TestConstantFingerprintIsRepairedInTwoDeployments(t *testing.T) {
+	t.Parallel()
+	constant := idem.WithFingerprint("Cents")
+	wasConstant := idem.WithFormerInputFingerprint(func(orderPayment) idem.ExecuteOption { return constant })
+	mistaken := wrappingAPayment(constant)
+	between := wrappingAPayment()
+	repaired := wrappingAPayment(idem.WithInputFingerprint("Cents"), wasConstant)
+
+	expectNoHarm(t, map[string]deployment{
+		"the first deployment":     {mistaken, between},
+		"the second deployment":    {between, repaired},
+		"a rollback of the second": {repaired, between},
+		"a retry across both":      {mistaken, repaired},
+	})
+	expectMismatches(t, map[string]deployment{
+		"a rollback of both": {repaired, mistaken},
+	})
+}
