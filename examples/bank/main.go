@@ -41,7 +41,9 @@ func main() {
 }
 
 func serve(ctx context.Context, s settings) error {
-	pool := must(pgxpool.New(ctx, s.Database))
+	config := must(pgxpool.ParseConfig(s.Database))
+	config.PingTimeout = time.Second // keeps hung connections from filling the pool
+	pool := must(pgxpool.NewWithConfig(ctx, config))
 	defer pool.Close()
 	must(pool.Exec(ctx, schema))
 	store := must(idempgx.Open(ctx, pool))
