@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/idem-go/idem/internal/opaque"
 )
 
 // TenantRouting detects whether a store's client may route requests by tenant, by noticing whether the client reads values from its
@@ -46,7 +48,7 @@ func (r *TenantRouting) Observe(ctx context.Context) context.Context {
 	if r == nil || r.hooksArePassive {
 		return ctx
 	}
-	return &lookupTrackingContext{ctx, r}
+	return &lookupTrackingContext{Context: ctx, routing: r}
 }
 
 // Answered records that an observed request made it through the client's hooks.
@@ -77,6 +79,7 @@ func (r *TenantRouting) Fixed() bool {
 }
 
 type lookupTrackingContext struct {
+	opaque.Printing
 	context.Context //nolint:containedctx // lookupTrackingContext implements context.Context
 
 	routing *TenantRouting
