@@ -33,6 +33,13 @@ func (g *Group[K, S]) Join(key K, w *Work[S]) *Work[S] {
 	return nil
 }
 
+// HasLeader reports whether [Group.Join] would make its caller a follower.
+func (g *Group[K, S]) HasLeader(key K) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.work[key] != nil
+}
+
 // Report updates the state that w's followers see. It does nothing if w is nil.
 func (g *Group[K, S]) Report(w *Work[S], state S) {
 	if w == nil {
