@@ -16,8 +16,8 @@ type splitPayment struct {
 }
 
 type splitPaymentJSON struct {
-	Cents int
-	Parts []splitPayment
+	Cents int            `json:"cents"`
+	Parts []splitPayment `json:"parts"`
 }
 
 func (s *splitPayment) MarshalJSON() ([]byte, error) {
