@@ -88,6 +88,8 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 				return driver.CompleteParams{}, driverCtx.Err()
 			}
 		})
+		// Canceling reads the caller's context, so do it before the caller continues. gin reuses its own context after a request.
+		done()
 		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
 	}(t.replies)
 
