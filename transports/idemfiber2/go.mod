@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.0
-	github.com/idem-go/idem v0.0.0-20270102144158-42fe1dcd1cbc
+	github.com/idem-go/idem v0.0.0-20270102153837-0991190cbba1
 )
 
 require (
