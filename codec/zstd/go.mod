@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270102153837-0991190cbba1
+	github.com/idem-go/idem v0.0.0-20270102154000-0412175291b5
 	github.com/klauspost/compress v1.16.0
 )
 
