@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/jmoiron/sqlx"
+	"github.com/jmoiron/sqlx/reflectx"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -98,6 +99,38 @@ func TestCallsInsideATransactionUseTheSecondPool(t *testing.T) {
 		})
 		testenv.Must(t, err)
 	})
+}
+
+// A nested call that can't join its caller's transaction runs on the second pool, where its queries must work as usual.
+func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres"]
+	b := s.open(t)
+	b.db.Mapper = reflectx.NewMapper("json")
+	second := s.pool(t, b.path).DB // a *sql.DB has neither setting
+	t.Cleanup(func() { _ = second.Close() })
+	store, err := idemsql.New(t.Context(), b.db, idemsql.WithTable(b.table), idemsql.WithSecondPool(second))
+	testenv.Must(t, err)
+
+	type effect struct {
+		Name string `json:"effect_id"`
+	}
+	credit := func(ctx context.Context) error {
+		if got := second.Stats().InUse; got != 1 {
+			t.Errorf("the second pool has %d connections in use, want 1", got)
+		}
+		tx, _ := idemsql.Tx(ctx)
+		return testenv.ErrorOf(tx.NamedExecContext(ctx, "INSERT INTO "+b.table+"_effects (id) VALUES (:effect_id)", effect{Name: "credit"}))
+	}
+	credits := stores.Operation(t, "credits", store, idem.ExactlyOnce)
+	debitsElsewhere := stores.Operation(t, "debits", setup(t).Store, idem.ExactlyOnce)
+	testenv.Must(t, idem.Do(t.Context(), "debit", func(ctx context.Context) error {
+		return idem.Do(ctx, "credit", credit, idem.On(credits))
+	}, idem.On(debitsElsewhere)))
+
+	if got := b.count("credit"); got != 1 {
+		t.Errorf("got %d credits, want 1", got)
+	}
 }
 
 func (b *bundle) mustClaimIn(ctx context.Context, p driver.ClaimParams) {
