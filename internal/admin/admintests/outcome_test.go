@@ -93,6 +93,7 @@ func TestOutcomeThatCannotBeShownSaysWhy(t *testing.T) {
 		"outcome is encrypted or compressed (secret)": idem.WithTransforms(secret{}),
 		`the "private" codec`:                         idem.WithCodec(private{codec.JSON()}),
 		"it was too large":                            idem.WithMaxResultSize(1),
+		"may have reported a failure":                 idem.WithMaxResultSize(1),
 		"":                                            idem.WithoutErrorText(),
 	} {
 		op := stores.Operation(t, "payments", d, idem.AtLeastOnce, o)
