@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -43,6 +44,15 @@ type bank struct {
 func newBank(t *testing.T) bank {
 	t.Helper()
 	db, err := sql.Open("sqlite", idemsql.SQLiteDSN(":memory:"))
+	testenv.Must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	return newBankOn(t, db)
+}
+
+// newFileBank uses a database file, which a handler can read while idem's transaction is open.
+func newFileBank(t *testing.T) bank {
+	t.Helper()
+	db, err := sql.Open("sqlite", idemsql.SQLiteDSN(filepath.Join(t.TempDir(), "bank.db")))
 	testenv.Must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
 	return newBankOn(t, db)
