@@ -148,7 +148,7 @@ func TestMessageAboutStepNamesKeepsTheFailedCallFromPayingAgain(t *testing.T) {
 
 func TestMessageAboutDeadLettersKeepsAStepFromRepeating(t *testing.T) {
 	t.Parallel()
-	expectAdvice(t, commentAbove("later.go", "func WithDeadLetterInput"),
+	expectAdvice(t, commentAbove("later.go", "func Later["),
 		"If the job has steps, finish it manually", "[Operation.Forget] repeats every step")
 
 	followAndIgnore(t, "book", "book, book", func(t *testing.T, s *shop, follows bool) string {
