@@ -26,7 +26,10 @@ const (
 	accounts = 500
 	deposit  = 1_000_000
 
-	letterEvery = 4 // transfers
+	letterEvery  = 4 // transfers
+	declineEvery = 5
+
+	declinedReceipt = "declined"
 )
 
 // bank makes ExactlyOnce transfers between accounts, and sends an AtMostOnce letter for some of them.
@@ -52,6 +55,7 @@ type transfer struct {
 	key             string
 	from, to, cents int
 	hasLetter       bool
+	lacksFunds      atomic.Bool // its first run that gets far enough is declined, and then the funds arrive
 
 	receipts       [racers]string // what each client was told
 	letters        atomic.Int64   // how many were sent
@@ -83,12 +87,13 @@ func newBank(t *testing.T, url string, count int) *bank {
 	_, err := mongotest.Create(t, b.db, "accounts").InsertMany(t.Context(), opened)
 	testenv.Must(t, err)
 
+	storeDeclines := []idem.OperationOption{idem.WithFailurePolicy(idem.PolicyCache), idem.ReplayableSentinel("funds", errNoFunds)}
 	for i := range b.clients {
 		db := mongotest.Connect(t, url)
 		store := mongotest.Store(t, db, "records")
 		b.clients[i] = client{
 			db:        db,
-			transfers: stores.Operation(t, "transfers", store, idem.ExactlyOnce),
+			transfers: stores.Operation(t, "transfers", store, idem.ExactlyOnce, storeDeclines...),
 			letters:   stores.Operation(t, "letters", store, idem.AtMostOnce),
 		}
 	}
@@ -102,17 +107,23 @@ func newBank(t *testing.T, url string, count int) *bank {
 			cents:     1 + random.IntN(999),
 			hasLetter: i%letterEvery == 0,
 		}
+		b.transfers[i].lacksFunds.Store(i%declineEvery == 0)
 	}
 
 	return b
 }
 
+// transfer returns declinedReceipt if the transfer was declined.
 func (c client) transfer(ctx context.Context, tr *transfer) (string, error) {
-	return idem.Execute(ctx, tr.key, func(ctx context.Context) (string, error) {
+	receipt, err := idem.Execute(ctx, tr.key, func(ctx context.Context) (string, error) {
 		for _, change := range []account{{tr.from, -tr.cents}, {tr.to, tr.cents}} {
 			if _, err := c.db.Collection("accounts").UpdateByID(ctx, change.ID, bson.M{"$inc": bson.M{"cents": change.Cents}}); err != nil {
 				return "", err
 			}
+		}
+
+		if tr.lacksFunds.Swap(false) {
+			return "", errNoFunds
 		}
 
 		receipt := rand.Text()
@@ -120,6 +131,11 @@ func (c client) transfer(ctx context.Context, tr *transfer) (string, error) {
 
 		return receipt, err
 	}, idem.On(c.transfers))
+	if errors.Is(err, errNoFunds) {
+		return declinedReceipt, nil
+	}
+
+	return receipt, err
 }
 
 func (c client) sendLetter(ctx context.Context, tr *transfer) error {
@@ -234,7 +250,13 @@ func (b *bank) auditLedger() {
 		})
 
 		told := slices.Compact(append(tr.receipts[:], late))
-		if got := receipts[tr.key]; len(got) != 1 || !slices.Equal(got, told) {
+
+		got := receipts[tr.key]
+		if len(got) == 0 {
+			got = []string{declinedReceipt}
+		}
+
+		if len(got) != 1 || !slices.Equal(got, told) {
 			b.t.Fatalf("%s: the ledger has %q, and clients got %q; want one and the same receipt", tr.key, got, told)
 		}
 	}
@@ -247,6 +269,10 @@ func (b *bank) auditBalances() {
 
 	for i := range b.transfers {
 		tr := &b.transfers[i]
+		if tr.receipts[0] == declinedReceipt {
+			continue
+		}
+
 		want[tr.from] -= tr.cents
 		want[tr.to] += tr.cents
 	}

@@ -38,7 +38,7 @@ type task struct {
 
 // tasks maps task names to their functions.
 var tasks = map[string]func(context.Context, task, driver.Driver) error{
-	"fail": fail, "replay": replay, "steps": steps, "charge": charge,
+	"fail": fail, "replay": replay, "steps": steps, "charge": charge, "withdraw": withdraw,
 }
 
 func TestMain(m *testing.M) {
