@@ -16,7 +16,7 @@ import (
 )
 
 // copyCalls adds n copies of each waiting call.
-func (b *bundle) copyCalls(n int) {
+func (b *testStore) copyCalls(n int) {
 	ctx := context.Background()
 	var calls []driver.Key
 	testenv.Must(b.t, b.list(driver.ListParams{Limit: 1000, State: driver.StateReleased}, func(r driver.Record) { calls = append(calls, r.Key) }))
@@ -40,7 +40,7 @@ func (b *bundle) copyCalls(n int) {
 var lookups = regexp.MustCompile(`keyspace_(?:hits|misses):(\d+)`)
 
 // reads returns how many keys the server looks up during f.
-func (b *bundle) reads(f func()) (n int) {
+func (b *testStore) reads(f func()) (n int) {
 	do(b.t, b.client, "CONFIG", "RESETSTAT")
 	f()
 	stats, err := do(b.t, b.client, "INFO", "stats").ToString()
@@ -61,7 +61,7 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	})
 }
 
-func (b *bundle) unfinishedKeys() []driver.UnfinishedKey {
+func (b *testStore) unfinishedKeys() []driver.UnfinishedKey {
 	b.t.Helper()
 	res, err := b.Unfinished(context.Background(), driver.UnfinishedParams{Scope: key("").Scope, Limit: 10})
 	testenv.Must(b.t, err)
@@ -69,7 +69,7 @@ func (b *bundle) unfinishedKeys() []driver.UnfinishedKey {
 }
 
 // leaveWaiting leaves an unfinished key.
-func (b *bundle) leaveWaiting(id string) driver.ClaimParams {
+func (b *testStore) leaveWaiting(id string) driver.ClaimParams {
 	b.t.Helper()
 	p := claimOf(id)
 	p.Input = []byte("first input")

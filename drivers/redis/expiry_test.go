@@ -10,7 +10,7 @@ import (
 )
 
 // life returns how long the server keeps the record of a key; 0 means for ever.
-func (b *bundle) life(k driver.Key) time.Duration {
+func (b *testStore) life(k driver.Key) time.Duration {
 	b.t.Helper()
 	ms, err := do(b.t, b.client, "PTTL", b.physical(k)).ToInt64()
 	testenv.Must(b.t, err)
@@ -21,7 +21,7 @@ func (b *bundle) life(k driver.Key) time.Duration {
 }
 
 // keeps checks that the server deletes the record after d.
-func (b *bundle) keeps(what string, k driver.Key, d time.Duration) {
+func (b *testStore) keeps(what string, k driver.Key, d time.Duration) {
 	b.t.Helper()
 	if got := b.life(k); d-got > 30*time.Second || got > d+time.Millisecond { // rounded up
 		b.t.Errorf("%s is kept for %v, want %v", what, got, d)
@@ -151,7 +151,7 @@ func TestVeryLongAndVeryShortDurations(t *testing.T) {
 }
 
 // age changes the times in a record, as if everything had happened earlier by d.
-func (b *bundle) age(k driver.Key, d time.Duration) {
+func (b *testStore) age(k driver.Key, d time.Duration) {
 	b.t.Helper()
 	record := b.read(k)
 	for _, at := range []int{35, 43, 51, 59} { // fence, generation, claim, end

@@ -53,7 +53,7 @@ func TestListWithAStateSendsSmallPipelinesAndReadsNoOtherKeySpace(t *testing.T) 
 
 		listed := map[driver.Key]bool{}
 		p := driver.ListParams{KeySpace: keySpace, State: driver.StateClaimed, Limit: 2000}
-		testenv.Must(t, (&bundle{Store: store, t: t}).list(p, func(r driver.Record) { listed[r.Key] = true }))
+		testenv.Must(t, (&testStore{Store: store, t: t}).list(p, func(r driver.Record) { listed[r.Key] = true }))
 		if len(listed) != want || want == 0 && meter.scripts > 0 || meter.longestPipeline > 25 {
 			t.Errorf("%s: got %d records from %d scripts in pipelines of up to %d, want %d in pipelines of up to 25",
 				keySpace, len(listed), meter.scripts, meter.longestPipeline, want)

@@ -16,13 +16,13 @@ import (
 )
 
 // write stores a value in the Redis key of a record.
-func (b *bundle) write(k driver.Key, value []byte) {
+func (b *testStore) write(k driver.Key, value []byte) {
 	b.t.Helper()
 	do(b.t, b.client, "SET", b.physical(k), rueidis.BinaryString(value))
 }
 
 // read returns the value in the Redis key of a record, or nil if there is none.
-func (b *bundle) read(k driver.Key) []byte {
+func (b *testStore) read(k driver.Key) []byte {
 	b.t.Helper()
 	value, err := b.client.Do(b.t.Context(), b.client.B().Get().Key(b.physical(k)).Build()).AsBytes()
 	if rueidis.IsRedisNil(err) {
@@ -33,7 +33,7 @@ func (b *bundle) read(k driver.Key) []byte {
 }
 
 // each calls every method that reads the record of the key, and passes the errors to f.
-func (b *bundle) each(p driver.ClaimParams, f func(call string, err error)) {
+func (b *testStore) each(p driver.ClaimParams, f func(call string, err error)) {
 	res, err := b.Claim(b.t.Context(), p)
 	if err == nil && res.Decision == 0 {
 		b.t.Errorf("the claim has no decision: %+v", res)
@@ -52,7 +52,7 @@ func (b *bundle) each(p driver.ClaimParams, f func(call string, err error)) {
 }
 
 // refuses checks that every method returns the error want, and that the record does not change.
-func (b *bundle) refuses(what string, p driver.ClaimParams, want error) {
+func (b *testStore) refuses(what string, p driver.ClaimParams, want error) {
 	b.t.Helper()
 	before := b.read(p.Key)
 	b.each(p, func(call string, err error) {

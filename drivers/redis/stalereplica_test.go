@@ -138,7 +138,7 @@ func TestReplicaListsTheUnfinishedKeysThatItHas(t *testing.T) {
 
 // interruptSaga finishes two steps of a resumable call, releases it, and looks for it as Resume would. It repeats a
 // request that fails, and returns the steps' keys.
-func interruptSaga(s *bundle) (steps []driver.Key) {
+func interruptSaga(s *testStore) (steps []driver.Key) {
 	s.t.Helper()
 	ctx := s.t.Context()
 	retry := func(request func() error) {
@@ -174,7 +174,7 @@ func interruptSaga(s *bundle) (steps []driver.Key) {
 }
 
 // makeReviewsDue has the next step that finishes check whether its saga is over, as it would after a day.
-func makeReviewsDue(s *bundle) {
+func makeReviewsDue(s *testStore) {
 	s.t.Helper()
 	master := s.client
 	if halfSwitched, ok := master.(*halfSwitchedClient); ok {

@@ -23,7 +23,7 @@ type payingCall struct {
 }
 
 // checkEveryKindOfCall pays in every way that idem offers, purges the expired records in between, and retries each payment.
-func checkEveryKindOfCall(t *testing.T, b *bundle) {
+func checkEveryKindOfCall(t *testing.T, b *testStore) {
 	t.Helper()
 	pay := func(ctx context.Context, name string) error {
 		return testenv.ErrorOf(b.db.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_effects VALUES (?)"), name))
@@ -67,7 +67,7 @@ func checkEveryKindOfCall(t *testing.T, b *bundle) {
 	}
 }
 
-func everyKindOfCall(t *testing.T, b *bundle, pay func(context.Context, string) error) []payingCall {
+func everyKindOfCall(t *testing.T, b *testStore, pay func(context.Context, string) error) []payingCall {
 	t.Helper()
 	atLeastOnce := stores.Operation(t, "least", b.Store, idem.AtLeastOnce)
 	return []payingCall{
@@ -105,7 +105,7 @@ func everyKindOfCall(t *testing.T, b *bundle, pay func(context.Context, string) 
 }
 
 // checkBatchesReportWhatTheyStored covers the statements that a store sends only under load.
-func checkBatchesReportWhatTheyStored(t *testing.T, b *bundle) {
+func checkBatchesReportWhatTheyStored(t *testing.T, b *testStore) {
 	t.Helper()
 	batching, err := idemsql.New(new(batch.Probe).Into(t.Context()), b.db, b.opts...)
 	testenv.Must(t, err)
@@ -123,7 +123,7 @@ func checkBatchesReportWhatTheyStored(t *testing.T, b *bundle) {
 	}
 }
 
-func (b *bundle) wantPurged(limit, want int) {
+func (b *testStore) wantPurged(limit, want int) {
 	b.t.Helper()
 	res, err := b.Purge(b.t.Context(), driver.PurgeParams{Limit: limit})
 	if err != nil || res.Purged != want {

@@ -35,7 +35,7 @@ func TestGuaranteesHoldWhenTheConnectionOfABatchBreaks(t *testing.T) {
 			s := servers[name]
 			force := testenv.ForceBatches(t)
 			for _, g := range leased[:testenv.Size(1, len(leased))] {
-				c := &cutting{server: s, guarantee: g, shared: s.open(t)}
+				c := &brokenConnFixture{server: s, guarantee: g, shared: s.open(t)}
 				b, proxy := s.through(force(t), c.shared)
 				ways := []faults.Fault{faults.CutBefore, faults.CutWithin, faults.CutAfter}
 				for _, f := range ways[:testenv.Size(1, len(ways))] {
@@ -51,7 +51,7 @@ func TestGuaranteesHoldWhenTheConnectionOfABatchBreaks(t *testing.T) {
 }
 
 // everywhereInBatches is like everywhere, with several calls at once.
-func (c *cutting) everywhereInBatches(t *testing.T, b *bundle, proxy *faults.Proxy, d faults.Direction, f faults.Fault) {
+func (c *brokenConnFixture) everywhereInBatches(t *testing.T, b *testStore, proxy *faults.Proxy, d faults.Direction, f faults.Fault) {
 	t.Helper()
 	op := c.operation(t, b, cutCallLease)
 	direct := c.operation(t, c.shared, nextCallLease)
@@ -156,7 +156,7 @@ func TestGuaranteesHoldWhenAProcessIsKilledDuringABatch(t *testing.T) {
 }
 
 // killBatches kills a batchProcess at each of its points, and calls its keys again.
-func killBatches(t *testing.T, b *bundle, k killSpec) {
+func killBatches(t *testing.T, b *testStore, k killSpec) {
 	t.Helper()
 	testenv.Must(t, appendLine(k.Path+".ledger", ""))
 	for n := 1; ; n++ {

@@ -24,14 +24,14 @@ func TestGuaranteesHoldWhenConnectionsBreak(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		ways := []server{s}
-		if !s.family() {
+		if !s.isMySQL() {
 			ways = drivers("postgres")
 		}
 		for _, way := range ways {
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 				t.Run(way.driver+"/"+g.String(), func(t *testing.T) {
 					t.Parallel()
-					c := &cutting{server: way, guarantee: g, shared: way.open(t)}
+					c := &brokenConnFixture{server: way, guarantee: g, shared: way.open(t)}
 					for _, d := range []faults.Direction{faults.ToServer, faults.ToClient} {
 						for _, f := range []faults.Fault{faults.CutBefore, faults.CutWithin, faults.CutAfter} {
 							c.everywhere(t, d, f)
@@ -46,18 +46,18 @@ func TestGuaranteesHoldWhenConnectionsBreak(t *testing.T) {
 	})
 }
 
-// cutting is the setup of a test that breaks connections: a server, a table and a guarantee.
-type cutting struct {
+// brokenConnFixture is the setup of a test that breaks connections: a server, a table and a guarantee.
+type brokenConnFixture struct {
 	server
 
 	guarantee idem.Guarantee
-	shared    *bundle
+	shared    *testStore
 	cuts      int
 }
 
 // everywhere makes calls, and breaks the connection at the first message, then at the second, and so on, until a call
 // has no more messages.
-func (c *cutting) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
+func (c *brokenConnFixture) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
 	t.Helper()
 	b, p := c.through(t, c.shared)
 	op := c.operation(t, b, cutCallLease)
@@ -95,7 +95,7 @@ const (
 	nextCallLease = 10 * time.Minute
 )
 
-func (c *cutting) operation(t *testing.T, b *bundle, lease time.Duration) *idem.Operation {
+func (c *brokenConnFixture) operation(t *testing.T, b *testStore, lease time.Duration) *idem.Operation {
 	t.Helper()
 	var opts []idem.OperationOption
 	if c.guarantee != idem.ExactlyOnce {
@@ -106,7 +106,7 @@ func (c *cutting) operation(t *testing.T, b *bundle, lease time.Duration) *idem.
 
 // executeAndDrain calls the key. After a slow success, it waits until the outcome is stored: if the machine stalls for a
 // whole lease, the call returns first, and stores its outcome in the background. A quick call must have stored it already.
-func (c *cutting) executeAndDrain(t *testing.T, b *bundle, op *idem.Operation, key string) (string, error) {
+func (c *brokenConnFixture) executeAndDrain(t *testing.T, b *testStore, op *idem.Operation, key string) (string, error) {
 	t.Helper()
 	began := time.Now()
 	value, err := idem.Execute(t.Context(), key, c.effect(b, key), idem.On(op))
@@ -121,7 +121,7 @@ func (c *cutting) executeAndDrain(t *testing.T, b *bundle, op *idem.Operation, k
 
 // effect returns a function that inserts an effect row: in the call's transaction under ExactlyOnce, and otherwise over
 // a connection that bypasses the proxy.
-func (c *cutting) effect(b *bundle, key string) func(context.Context) (string, error) {
+func (c *brokenConnFixture) effect(b *testStore, key string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		if c.guarantee == idem.ExactlyOnce {
 			return "done " + key, b.write(key)(ctx)
@@ -132,7 +132,7 @@ func (c *cutting) effect(b *bundle, key string) func(context.Context) (string, e
 }
 
 // check calls the key again, and counts the effects.
-func (c *cutting) check(t *testing.T, direct *idem.Operation, key, value string, err error) {
+func (c *brokenConnFixture) check(t *testing.T, direct *idem.Operation, key, value string, err error) {
 	t.Helper()
 	succeeded, before := err == nil, c.shared.count(key)
 	if succeeded && (value != "done "+key || before != 1) {
@@ -164,7 +164,7 @@ func TestCallReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		if !s.family() {
+		if !s.isMySQL() {
 			s = servers["postgres/pgx"]
 		}
 		shared := s.open(t)

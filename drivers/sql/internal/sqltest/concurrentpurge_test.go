@@ -13,11 +13,11 @@ import (
 )
 
 // expired inserts n records whose leases expired so long ago that they may be purged.
-func (b *bundle) expired(s server, n int) {
+func (b *testStore) expired(s server, n int) {
 	b.t.Helper()
 	const columns = " (scope, id, format, state, guarantee, on_lapse, took_over, attempt, token, fence, generation, claimed_at, " +
 		"lease_end, retention, tombstone, purge_at)"
-	if !s.family() {
+	if !s.isMySQL() {
 		b.db.MustExec("INSERT INTO "+b.table+columns+" SELECT 'purged', convert_to(CAST(i AS text), 'UTF8'), 1, 1, 1, 1, false, 1, "+
 			"decode(repeat('01', 16), 'hex'), 1, 1, 1, 1, 0, 0, 2 FROM generate_series(1, $1) AS g (i)", n)
 		b.db.MustExec("ANALYZE " + b.table)
@@ -97,11 +97,11 @@ func TestConcurrentPurgesDeleteAllExpiredRecords(t *testing.T) {
 }
 
 // purgePlan returns the server's plan for finding the expired records.
-func (b *bundle) purgePlan(s server) string {
+func (b *testStore) purgePlan(s server) string {
 	b.t.Helper()
 	query := "SELECT scope, id FROM " + b.table + " WHERE purge_at < 1000 ORDER BY purge_at LIMIT 1000 FOR UPDATE SKIP LOCKED"
 	var plan string
-	if s.family() {
+	if s.isMySQL() {
 		testenv.Must(b.t, b.db.Get(&plan, "EXPLAIN FORMAT=JSON "+query))
 		return plan
 	}

@@ -68,7 +68,7 @@ func contendProcess(c contendSpec) error {
 
 // contend calls every key from every goroutine.
 func (c contendSpec) contend(op *idem.Operation, db *sqlx.DB) (report contendReport) {
-	b := &bundle{table: c.Table, db: db}
+	b := &testStore{table: c.Table, db: db}
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for g := range c.Goroutines {
@@ -129,7 +129,7 @@ func TestKeysRunOnceAlthoughManyProcessesCallThem(t *testing.T) {
 }
 
 // abandon claims n keys with a short lease, and neither completes nor releases them.
-func (b *bundle) abandon(n int) {
+func (b *testStore) abandon(n int) {
 	b.t.Helper()
 	for i := range n {
 		p := claimOf(strconv.Itoa(i))
@@ -138,7 +138,7 @@ func (b *bundle) abandon(n int) {
 	}
 }
 
-func (c contendSpec) run(t *testing.T, b *bundle) {
+func (c contendSpec) run(t *testing.T, b *testStore) {
 	t.Helper()
 	type process struct {
 		cmd *exec.Cmd

@@ -22,7 +22,7 @@ func crashProcess(path string) error {
 	if err != nil {
 		return err
 	}
-	b := &bundle{Store: s, db: db, path: path}
+	b := &testStore{Store: s, db: db, path: path}
 	_, err = b.transact(context.Background(), claimOf("x"), func(ctx context.Context) error {
 		if effect("x")(ctx) == nil {
 			os.Exit(crashed)

@@ -76,7 +76,7 @@ func (w *traffic) awaitChecks(n int) {
 }
 
 // openIdle limits the pool to n connections, opens them, runs the statements on each, and leaves them idle.
-func (b *bundle) openIdle(n int, statements ...string) {
+func (b *testStore) openIdle(n int, statements ...string) {
 	b.t.Helper()
 	b.db.SetMaxOpenConns(n)
 	b.db.SetMaxIdleConns(n)
@@ -97,7 +97,7 @@ func (b *bundle) openIdle(n int, statements ...string) {
 }
 
 // lockRow locks the record of a key until unlock is called.
-func (b *bundle) lockRow(id string) (unlock func()) {
+func (b *testStore) lockRow(id string) (unlock func()) {
 	b.t.Helper()
 	tx := b.db.MustBegin()
 	tx.MustExec(tx.Rebind("UPDATE "+b.table+" SET attempt = attempt WHERE scope = ? AND id = ?"), []byte(key(id).Scope), []byte(id))
@@ -261,12 +261,12 @@ func TestStoreLeavesConnectionsThatOnlyRead(t *testing.T) {
 	onEachClient(t, func(t *testing.T, s server) {
 		t.Helper()
 		demote := "SET default_transaction_read_only = on"
-		if s.family() {
+		if s.isMySQL() {
 			demote = "SET SESSION TRANSACTION READ ONLY"
 		}
-		for name, call := range map[string]func(b *bundle) error{
-			"claim": func(b *bundle) error { _, err := b.Claim(t.Context(), claimOf("order")); return err },
-			"transaction": func(b *bundle) error {
+		for name, call := range map[string]func(b *testStore) error{
+			"claim": func(b *testStore) error { _, err := b.Claim(t.Context(), claimOf("order")); return err },
+			"transaction": func(b *testStore) error {
 				_, err := b.transact(t.Context(), claimOf("order"), b.write("order"))
 				return err
 			},

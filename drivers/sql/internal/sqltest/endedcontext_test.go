@@ -21,7 +21,7 @@ func wantRefusalAfterEnd(t *testing.T, err error) {
 // Background work often keeps its handler's context by way of context.WithoutCancel.
 func TestCallWithTheContextOfAFinishedCallIsRefused(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		op, err := idem.New("payments", b, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 		testenv.Must(t, err)

@@ -86,7 +86,7 @@ func TestErrorAfterAnEscapedWriteSaysWhetherTheKeyCouldNotBeBlocked(t *testing.T
 }
 
 // checkJoinedRollback checks that a key can be retried after rollBack if, and only if, the function wrote nothing more.
-func checkJoinedRollback(t *testing.T, b *bundle, rollBack func(context.Context, *sqlx.Tx) error) {
+func checkJoinedRollback(t *testing.T, b *testStore, rollBack func(context.Context, *sqlx.Tx) error) {
 	t.Helper()
 	op := stores.Operation(t, "transfers", b.Store, idem.ExactlyOnce)
 	same := func(err error) error { return err }

@@ -24,14 +24,14 @@ func TestRecordsOfTheFirstFormatAreRead(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		file := "postgres"
-		if s.family() {
+		if s.isMySQL() {
 			file = "mysql"
 		}
 		s.open(t).readFrozen(file)
 	})
 }
 
-func (b *bundle) readFrozen(file string) {
+func (b *testStore) readFrozen(file string) {
 	t := b.t
 	t.Helper()
 	text, err := os.ReadFile("testdata/v1_" + file + ".sql")

@@ -16,7 +16,7 @@ import (
 )
 
 // mishaps are ways in which a statement of a function fails. Each returns the error of the statement.
-var mishaps = map[string]func(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error{
+var mishaps = map[string]func(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error{
 	"deadlock":          deadlock,
 	"lock timeout":      lockTimeout,
 	"unique violation":  uniqueViolation,
@@ -50,7 +50,7 @@ func TestFunctionThatIgnoresAnErrorTakesEffectOnceOrNotAtAll(t *testing.T) {
 			for habit, then := range habits {
 				t.Run(mishap+" "+habit, func(t *testing.T) {
 					t.Parallel()
-					b := &bundle{Store: b.Store, t: t, db: b.db, table: b.table}
+					b := &testStore{Store: b.Store, t: t, db: b.db, table: b.table}
 					checkHabit(t, b, mishap+" "+habit, func(ctx context.Context, later func() error) error {
 						tx, _ := idemsql.Tx(ctx)
 						err := fail(ctx, s, b, tx)
@@ -137,7 +137,7 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 // checkHabit checks that the two writes of an ExactlyOnce function are committed together or not at all, and that
 // each exists once after a retry. The first run calls fail after the first write, and passes it a callback that makes
 // the second write.
-func checkHabit(t *testing.T, b *bundle, key string, fail func(ctx context.Context, later func() error) error) {
+func checkHabit(t *testing.T, b *testStore, key string, fail func(ctx context.Context, later func() error) error) {
 	t.Helper()
 	op, err := idem.New("transfers", b.Store, idem.ExactlyOnce, idem.WithWait(time.Minute)) // waits for the server to unlock a killed session's key
 	testenv.Must(t, err)
@@ -165,7 +165,7 @@ func checkHabit(t *testing.T, b *bundle, key string, fail func(ctx context.Conte
 	}
 }
 
-func deadlock(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
+func deadlock(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error {
 	rows := []string{newID(), newID()}
 	for _, id := range rows {
 		_, err := b.db.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), id)
@@ -179,7 +179,7 @@ func deadlock(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
 		testenv.Must(b.t, err)
 	}
 	waiting := "SELECT true"
-	if !s.family() { // PostgreSQL ends the transaction whose deadlock_timeout passes first
+	if !s.isMySQL() { // PostgreSQL ends the transaction whose deadlock_timeout passes first
 		other.MustExec("SET LOCAL deadlock_timeout = '1h'")
 		tx.MustExec("SET LOCAL deadlock_timeout = '10ms'")
 		var session int64
@@ -203,7 +203,7 @@ func deadlock(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
 	return err
 }
 
-func lockTimeout(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
+func lockTimeout(ctx context.Context, _ server, b *testStore, tx *sqlx.Tx) error {
 	id := newID()
 	_, err := b.db.ExecContext(ctx, b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), id)
 	testenv.Must(b.t, err)
@@ -217,7 +217,7 @@ func lockTimeout(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
 	return err
 }
 
-func uniqueViolation(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) error {
+func uniqueViolation(ctx context.Context, _ server, b *testStore, tx *sqlx.Tx) error {
 	insert, id := b.db.Rebind("INSERT INTO "+b.table+"_rows (id) VALUES (?)"), newID()
 	_, err := tx.ExecContext(ctx, insert, id)
 	testenv.Must(b.t, err)
@@ -225,7 +225,7 @@ func uniqueViolation(ctx context.Context, _ server, b *bundle, tx *sqlx.Tx) erro
 	return err
 }
 
-func cancelledStatement(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
+func cancelledStatement(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error {
 	session := s.session(ctx, b, tx)
 	ctx, cancel := context.WithCancel(ctx)
 	time.AfterFunc(50*time.Millisecond, cancel)
@@ -234,11 +234,11 @@ func cancelledStatement(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) e
 	return err
 }
 
-func interruptedStatement(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
+func interruptedStatement(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error {
 	return ended(ctx, s, b, tx, s.or("KILL QUERY %d", "SELECT pg_cancel_backend(%d)"))
 }
 
-func killedConnection(ctx context.Context, s server, b *bundle, tx *sqlx.Tx) error {
+func killedConnection(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error {
 	return ended(ctx, s, b, tx, s.or("KILL %d", "SELECT pg_terminate_backend(%d)"))
 }
 
@@ -247,7 +247,7 @@ const endless = "information_schema.collations a JOIN information_schema.collati
 
 // ended starts a slow INSERT in tx, interrupts it from another connection, and returns the error of the INSERT. end is
 // the SQL statement that interrupts it, with %d for the ID of tx's session.
-func ended(ctx context.Context, s server, b *bundle, tx *sqlx.Tx, end string) error {
+func ended(ctx context.Context, s server, b *testStore, tx *sqlx.Tx, end string) error {
 	session := s.session(ctx, b, tx)
 	failed := make(chan error)
 	go func() {
@@ -266,13 +266,13 @@ func ended(ctx context.Context, s server, b *bundle, tx *sqlx.Tx, end string) er
 	}
 }
 
-func (s server) session(ctx context.Context, b *bundle, tx *sqlx.Tx) (id int64) {
+func (s server) session(ctx context.Context, b *testStore, tx *sqlx.Tx) (id int64) {
 	testenv.Must(b.t, tx.GetContext(ctx, &id, s.or("SELECT CONNECTION_ID()", "SELECT pg_backend_pid()")))
 	return id
 }
 
 func (s server) or(mysql, postgres string) string {
-	if s.family() {
+	if s.isMySQL() {
 		return mysql
 	}
 	return postgres

@@ -78,7 +78,7 @@ func TestNestedExactlyOnceCallJoinsTheOuterTransaction(t *testing.T) {
 	nested := func(outer error) error {
 		_, err := s.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
 			testenv.Must(t, effect("outer")(ctx))
-			for _, b := range []*bundle{s, other} {
+			for _, b := range []*testStore{s, other} {
 				res, err := b.transact(ctx, claimOf("inner"), func(ctx context.Context) error {
 					_, err := b.transact(ctx, claimOf("innermost"), effect("inner"))
 					return err
@@ -207,7 +207,7 @@ func TestEachStoreJoinsTheTransactionOfItsPool(t *testing.T) {
 	a, b := setup(t), setup(t)
 	txA, txB := a.db.MustBegin(), b.db.MustBegin()
 	ctx := b.Join(a.Join(t.Context(), txA), txB)
-	for _, s := range []*bundle{a, b} {
+	for _, s := range []*testStore{a, b} {
 		res, err := s.transact(ctx, claimOf("x"), effect("x"))
 		testenv.Must(t, err)
 		if !res.Claim.Joined {
@@ -332,7 +332,7 @@ func TestReplayInsideATransactionDoesNotLockTheKey(t *testing.T) {
 		t.Helper()
 		b := s.open(t)
 		other := s.openTable(t, b.path, b.table)
-		replay := func(ctx context.Context, b *bundle) {
+		replay := func(ctx context.Context, b *testStore) {
 			res, err := b.transact(ctx, claimOf("tenant"), b.write("tenant"))
 			if err != nil || res.Claim.Decision != driver.DecisionCompleted {
 				t.Errorf("a duplicate got %v, %v; want Completed", res.Claim.Decision, err)
@@ -351,7 +351,7 @@ func TestReplayInsideATransactionDoesNotLockTheKey(t *testing.T) {
 
 func TestForgetWorksInTheTransactionOfTheCall(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		op, outer := exactlyOnceOn(t, b.Store), exactlyOnceOn(t, b.Store)
 		fn, runs := pays("paid")

@@ -96,7 +96,7 @@ func (k killSpec) effect(c *faults.Crasher) func(context.Context) (string, error
 		if k.Guarantee == idem.ExactlyOnce {
 			write = func() error { return effect(k.Key)(ctx) }
 			if k.Driver != "" {
-				write = func() error { return (&bundle{table: k.Table}).write(k.Key)(ctx) }
+				write = func() error { return (&testStore{table: k.Table}).write(k.Key)(ctx) }
 			}
 		}
 		err := write()
@@ -180,7 +180,7 @@ func TestGuaranteesHoldWhenProcessesAreKilledOnServers(t *testing.T) {
 // killAll kills n processes: the first at point 1 of the call, the second at point 2, and so on. When a process
 // survives, because its call has fewer points, the next is killed at point 1 again. Then killAll calls their keys again,
 // and counts the effects.
-func killAll(t *testing.T, s *bundle, k killSpec, n int) {
+func killAll(t *testing.T, s *testStore, k killSpec, n int) {
 	t.Helper()
 	op, err := k.operation(s.db, nil)
 	testenv.Must(t, err)
@@ -257,7 +257,7 @@ func retry(t *testing.T, op *idem.Operation, v victim) {
 }
 
 // effects returns the number of effects of the key.
-func (v victim) effects(t *testing.T, s *bundle) int {
+func (v victim) effects(t *testing.T, s *testStore) int {
 	t.Helper()
 	if v.Guarantee == idem.ExactlyOnce {
 		if v.Driver != "" {

@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func (b *bundle) inspect(id string) driver.Record {
+func (b *testStore) inspect(id string) driver.Record {
 	b.t.Helper()
 	res, err := b.Inspect(b.t.Context(), driver.InspectParams{Key: key(id)})
 	testenv.Must(b.t, err)

@@ -78,13 +78,13 @@ func TestDuplicatesOfALongTransactionDoNotWaitInTheServer(t *testing.T) {
 }
 
 // waiting returns the number of sessions that wait for a lock on this table.
-func (b *bundle) waiting(s server) (n int) {
+func (b *testStore) waiting(s server) (n int) {
 	b.t.Helper()
 	query := "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%' || $1 || '%'"
 	switch {
 	case s.backend == testenv.MySQL:
 		query = "SELECT count(*) FROM performance_schema.data_locks WHERE lock_status = 'WAITING' AND object_name = ?"
-	case s.family():
+	case s.isMySQL():
 		query = "SELECT count(*) FROM information_schema.innodb_lock_waits AS w JOIN information_schema.innodb_locks AS l " +
 			"ON l.lock_id = w.requested_lock_id WHERE l.lock_table LIKE CONCAT('%', ?, '%')"
 	}

@@ -14,12 +14,12 @@ import (
 )
 
 // restricted opens the table of b as a user who only has the privileges that calls need, according to docs/reference/servers.md.
-func (s server) restricted(t *testing.T, b *bundle) *bundle {
+func (s server) restricted(t *testing.T, b *testStore) *testStore {
 	t.Helper()
 	user := "plain_" + strings.ToLower(newID()[:8])
 	dsn := b.path
 	var statements, undo []string
-	if s.family() {
+	if s.isMySQL() {
 		c, err := mysql.ParseDSN(dsn)
 		testenv.Must(t, err)
 		statements = []string{

@@ -18,7 +18,7 @@ func TestKeyIsBlockedInTheDefaultTableIfThePathHasNoTable(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
 	shared := s.open(t)
-	b := s.one(t, shared)
+	b := s.openWithOneConn(t, shared)
 
 	tx := b.db.MustBegin()
 	tx.MustExec("SET search_path = pg_catalog")

@@ -51,7 +51,7 @@ func TestCorruptRecordIsNotChanged(t *testing.T) {
 	}
 }
 
-func (b *bundle) dump(id string) string {
+func (b *testStore) dump(id string) string {
 	b.t.Helper()
 	row := map[string]any{}
 	testenv.Must(b.t, b.db.QueryRowx("SELECT * FROM idem_records WHERE id = ?", []byte(id)).MapScan(row)) //nolint:unqueryvet // all columns

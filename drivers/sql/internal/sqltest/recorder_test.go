@@ -25,7 +25,7 @@ type recorder struct {
 }
 
 // record returns a store, and a recorder of its statements.
-func record(t testing.TB, opts ...idemsql.Option) (*bundle, *recorder) {
+func record(t testing.TB, opts ...idemsql.Option) (*testStore, *recorder) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "records.db")
 	r := &recorder{Connector: sqliteFile(path)}

@@ -29,7 +29,7 @@ func pays(answer string) (fn func(context.Context) (string, error), runs *int) {
 
 func TestOutcomeOfARolledBackTransactionIsNotReplayed(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		op := exactlyOnceOn(t, b, idem.WithLocalCache(10))
 		tx := b.db.MustBegin()
@@ -50,7 +50,7 @@ func TestOutcomeOfARolledBackTransactionIsNotReplayed(t *testing.T) {
 
 func TestOutcomeOfARolledBackCallOnAnotherTableIsNotReplayed(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		outer, inner := exactlyOnceOn(t, b), exactlyOnceOn(t, anotherTable(t, b), idem.WithLocalCache(10))
 		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
@@ -73,7 +73,7 @@ func TestOutcomeOfARolledBackCallOnAnotherTableIsNotReplayed(t *testing.T) {
 }
 
 // anotherTable returns a store that uses the same pool and another table.
-func anotherTable(t *testing.T, b *bundle) *idemsql.Store {
+func anotherTable(t *testing.T, b *testStore) *idemsql.Store {
 	t.Helper()
 	table := b.table + "_other"
 	s, err := idemsql.New(t.Context(), b.db, idemsql.WithTable(table), idemsql.WithSweep(0))
@@ -100,7 +100,7 @@ func (a asked) Transact(ctx context.Context, p driver.TransactParams, fn driver.
 
 func TestCallInATransactionDoesNotWaitForADuplicateOutsideOfIt(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		store := asked{b.Store, make(chan struct{}, 100)}
 		op := exactlyOnceOn(t, store)
@@ -133,7 +133,7 @@ func TestCallInATransactionDoesNotWaitForADuplicateOutsideOfIt(t *testing.T) {
 
 func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		memory := stores.Memory(t)
 		sees := func(ctx context.Context) error {
@@ -162,7 +162,7 @@ func TestOnlyExactlyOnceFunctionsSeeTheTransaction(t *testing.T) {
 
 func TestAtLeastOnceCallInsideATransactionIsNotRolledBack(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		memory := stores.Memory(t)
 		mails, err := idem.New("mails", memory, idem.AtLeastOnce)

@@ -90,11 +90,11 @@ func TestCallsInsideATransactionUseTheSecondPool(t *testing.T) {
 		b := s.open(t)
 		second := s.pool(t, b.path) // without a limit
 		t.Cleanup(func() { _ = second.Close() })
-		one := s.one(t, b, idemsql.WithSecondPool(second))
-		_, err := one.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
+		oneConn := s.openWithOneConn(t, b, idemsql.WithSecondPool(second))
+		_, err := oneConn.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
 			p := claimOf("inner")
-			one.mustClaimIn(ctx, p)
-			_, err := one.Complete(ctx, completionOf(p, "x"))
+			oneConn.mustClaimIn(ctx, p)
+			_, err := oneConn.Complete(ctx, completionOf(p, "x"))
 			return err
 		})
 		testenv.Must(t, err)
@@ -133,7 +133,7 @@ func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) 
 	}
 }
 
-func (b *bundle) mustClaimIn(ctx context.Context, p driver.ClaimParams) {
+func (b *testStore) mustClaimIn(ctx context.Context, p driver.ClaimParams) {
 	b.t.Helper()
 	res, err := b.Claim(ctx, p)
 	if err != nil || res.Decision != driver.DecisionClaimed {

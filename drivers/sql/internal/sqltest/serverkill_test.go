@@ -32,7 +32,7 @@ func TestOnAPrivateServer(t *testing.T) {
 		}
 		b := s.own(t, p)
 		replaysWriteNothing(t, s, b)
-		if s.family() {
+		if s.isMySQL() {
 			refusedCommit(t, s, b)
 			largeOutcomes(t, b)
 		}
@@ -42,7 +42,7 @@ func TestOnAPrivateServer(t *testing.T) {
 
 // own creates a table on a private server. The table need not be dropped, because the whole server is removed after the
 // test.
-func (s server) own(t *testing.T, p *testenv.Private) *bundle {
+func (s server) own(t *testing.T, p *testenv.Private) *testStore {
 	t.Helper()
 	b := s.openTable(t, p.DSN, "own")
 	testenv.Must(t, b.Migrate(t.Context()))
@@ -52,7 +52,7 @@ func (s server) own(t *testing.T, p *testenv.Private) *bundle {
 
 // replaysWriteNothing checks that replays write nothing to the server's log. On MySQL and
 // MariaDB, it leaves out replays of ExactlyOnce calls, which write a few bytes.
-func replaysWriteNothing(t *testing.T, s server, b *bundle) {
+func replaysWriteNothing(t *testing.T, s server, b *testStore) {
 	t.Helper()
 	p := claimOf("replayed")
 	b.mustClaim(p, driver.DecisionClaimed)
@@ -62,7 +62,7 @@ func replaysWriteNothing(t *testing.T, s server, b *bundle) {
 	replay := func(n int) {
 		for range n {
 			b.mustClaim(claimOf("replayed"), driver.DecisionCompleted)
-			if s.family() {
+			if s.isMySQL() {
 				continue
 			}
 			res, err := b.transact(t.Context(), claimOf("transacted"), nil)
@@ -73,7 +73,7 @@ func replaysWriteNothing(t *testing.T, s server, b *bundle) {
 	}
 	written := func() (n int64) {
 		switch {
-		case !s.family():
+		case !s.isMySQL():
 			testenv.Must(t, b.db.Get(&n, "SELECT CAST(CAST(pg_snapshot_xmax(pg_current_snapshot()) AS text) AS bigint)"))
 		default:
 			var name string
@@ -96,12 +96,12 @@ func replaysWriteNothing(t *testing.T, s server, b *bundle) {
 
 // refusedCommit makes the server refuse a COMMIT. The effect of that transaction must not be committed later, when its
 // connection is used again.
-func refusedCommit(t *testing.T, s server, b *bundle) {
+func refusedCommit(t *testing.T, s server, b *testStore) {
 	t.Helper()
 	// This user cannot write while the server is read-only.
 	b.db.MustExec("CREATE USER IF NOT EXISTS 'plain'@'%' IDENTIFIED BY 'plain'")
 	b.db.MustExec("GRANT SELECT, INSERT, UPDATE, DELETE ON idem.* TO 'plain'@'%'")
-	plain := s.one(t, &bundle{t: t, path: strings.Replace(b.path, "idem:idem@", "plain:plain@", 1), table: b.table})
+	plain := s.openWithOneConn(t, &testStore{t: t, path: strings.Replace(b.path, "idem:idem@", "plain:plain@", 1), table: b.table})
 	_, err := plain.transact(t.Context(), claimOf("refused"), func(ctx context.Context) error {
 		err := plain.write("refused")(ctx)
 		_, e := b.db.ExecContext(ctx, "SET GLOBAL read_only = 1")
@@ -120,7 +120,7 @@ func refusedCommit(t *testing.T, s server, b *bundle) {
 }
 
 // largeOutcomes stores outcomes, some of which are larger than the maximum packet size of the server.
-func largeOutcomes(t *testing.T, b *bundle) {
+func largeOutcomes(t *testing.T, b *testStore) {
 	t.Helper()
 	for _, size := range []int{1 << 20, 17 << 20, 65 << 20} {
 		p := claimOf("large " + strconv.Itoa(size))
@@ -142,11 +142,11 @@ func largeOutcomes(t *testing.T, b *bundle) {
 }
 
 // serverKilled kills and restarts the server while calls use it.
-func serverKilled(t *testing.T, p *testenv.Private, b *bundle) {
+func serverKilled(t *testing.T, p *testenv.Private, b *testStore) {
 	t.Helper()
 	const n = 200 // keys for each guarantee
 	for _, g := range []idem.Guarantee{idem.ExactlyOnce, idem.AtMostOnce} {
-		o := &outage{bundle: b, guarantee: g, n: n, succeeded: make([]atomic.Bool, n)}
+		o := &outage{testStore: b, guarantee: g, n: n, succeeded: make([]atomic.Bool, n)}
 		var opts []idem.OperationOption
 		if g == idem.AtMostOnce {
 			opts = append(opts, idem.WithLeaseTTL(6*time.Second))
@@ -160,7 +160,7 @@ func serverKilled(t *testing.T, p *testenv.Private, b *bundle) {
 
 // outage calls n keys while the server is killed.
 type outage struct {
-	*bundle
+	*testStore
 
 	guarantee idem.Guarantee
 	op        *idem.Operation

@@ -31,7 +31,7 @@ func rewrite(p *faults.Proxy, d faults.Direction, text, by string) {
 }
 
 // inNewDatabase returns a store in a new database of PostgreSQL, which has the name of the table.
-func (s server) inNewDatabase(t *testing.T) *bundle {
+func (s server) inNewDatabase(t *testing.T) *testStore {
 	t.Helper()
 	admin, name := s.open(t), testenv.UniqueName()
 	admin.db.MustExec("CREATE DATABASE " + name)
@@ -47,7 +47,7 @@ func (s server) inNewDatabase(t *testing.T) *bundle {
 }
 
 // questionWarning returns what Verify says of a server that does not show what it is running, or "".
-func questionWarning(b *bundle) string {
+func questionWarning(b *testStore) string {
 	b.t.Helper()
 	warnings, err := verify(b.Store)
 	testenv.Must(b.t, err)

@@ -19,7 +19,7 @@ import (
 
 func TestExactlyOnceFunctionRunsOnceAlthoughItsOutcomeExpiresBeforeTheCommitIsConfirmed(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		retention := 10 * time.Millisecond
 		d := faults.Inject(b.Store, func(c faults.Call) faults.CallFault {
@@ -95,7 +95,7 @@ func TestSchemasOfOneDatabaseHaveSeparateKeys(t *testing.T) {
 	tenant, err := idemsql.Open(t.Context(), db, idemsql.WithTable(b.table))
 	testenv.Must(t, err)
 	_, err = b.transact(t.Context(), claimOf("pay-42"), func(context.Context) error {
-		res, err := (&bundle{Store: tenant}).transact(t.Context(), claimOf("pay-42"), func(context.Context) error { return nil })
+		res, err := (&testStore{Store: tenant}).transact(t.Context(), claimOf("pay-42"), func(context.Context) error { return nil })
 		if err != nil || res.Claim.Decision != driver.DecisionClaimed {
 			t.Errorf("the key of the other schema is %v, %v", res.Claim.Decision, err)
 		}

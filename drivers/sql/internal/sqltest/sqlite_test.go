@@ -26,7 +26,7 @@ func TestConformance(t *testing.T) {
 }
 
 func sqliteHarness() conformance.Harness {
-	var bundles sync.Map // by driver
+	var testStores sync.Map // by driver
 	var clocks storeclock.Clocks
 	var clocksByPath sync.Map
 	open := func(t testing.TB, path string) driver.Driver {
@@ -35,12 +35,12 @@ func sqliteHarness() conformance.Harness {
 		db := poolWithClock(t, "sqlite", idemsql.SQLiteDSN(path), clock.(*storeclock.Clock))
 		t.Cleanup(func() { _ = db.Close() })
 		b := setupPool(t, path, db)
-		bundles.Store(b.Store, b)
+		testStores.Store(b.Store, b)
 		return b.Store
 	}
-	of := func(d driver.Driver) *bundle {
-		b, _ := bundles.Load(d)
-		return b.(*bundle)
+	of := func(d driver.Driver) *testStore {
+		b, _ := testStores.Load(d)
+		return b.(*testStore)
 	}
 	peer := func(t testing.TB, d driver.Driver) driver.Driver {
 		t.Helper()

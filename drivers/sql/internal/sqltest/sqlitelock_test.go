@@ -37,7 +37,7 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 	for round := range calls {
 		var wg sync.WaitGroup
 		for w := range writers {
-			s, id := []*bundle{a, b}[w%2], fmt.Sprintf("%d-%d", w, round)
+			s, id := []*testStore{a, b}[w%2], fmt.Sprintf("%d-%d", w, round)
 			wg.Go(func() {
 				if _, err := s.transact(t.Context(), claimOf(id), func(ctx context.Context) error { return writeAndReplay(ctx, id) }); err != nil {
 					t.Errorf("call %s: %v", id, err)
@@ -57,7 +57,7 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 	}
 }
 
-func (b *bundle) mustTransact(p driver.ClaimParams) string {
+func (b *testStore) mustTransact(p driver.ClaimParams) string {
 	b.t.Helper()
 	_, err := b.transact(b.t.Context(), p, func(context.Context) error { return nil })
 	testenv.Must(b.t, err)

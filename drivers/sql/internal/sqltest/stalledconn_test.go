@@ -18,7 +18,7 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		ways := []server{s}
-		if !s.family() {
+		if !s.isMySQL() {
 			ways = drivers("postgres")
 		}
 		for _, way := range ways {
@@ -28,7 +28,7 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 				}
 				t.Run(way.driver+"/"+g.String(), func(t *testing.T) {
 					t.Parallel()
-					c := &cutting{server: way, guarantee: g, shared: way.open(t)}
+					c := &brokenConnFixture{server: way, guarantee: g, shared: way.open(t)}
 					b, p := c.through(t, c.shared)
 					op := stores.Operation(t, "stalls", b.Store, g)
 					for n, hit := 1, true; hit; n++ {
@@ -42,7 +42,7 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 
 // stallAt makes a call, and stalls the connection at message n to the server. It returns false if the call sends fewer
 // messages.
-func stallAt(t *testing.T, c *cutting, b *bundle, p *faults.Proxy, op *idem.Operation, n int) (hit bool) {
+func stallAt(t *testing.T, c *brokenConnFixture, b *testStore, p *faults.Proxy, op *idem.Operation, n int) (hit bool) {
 	t.Helper()
 	p.Handle(nil)
 	warm := fmt.Sprint("warm ", n)

@@ -37,7 +37,7 @@ func (d *dying) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 
 func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		for _, dies := range []bool{false, true} {
 			store := &dying{Store: b.Store}
@@ -63,7 +63,7 @@ func TestUnfinishedKeyAndItsStepsAreKeptForADay(t *testing.T) {
 
 func TestRetainPostponesThePurge(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		p := claimOf("x")
 		won := b.mustClaim(p, driver.DecisionClaimed)

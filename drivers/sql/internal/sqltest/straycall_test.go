@@ -12,7 +12,7 @@ import (
 // as soon as one fails.
 func TestCallThatOutlivesItsTransactionIsRolledBack(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		op := exactlyOnceOn(t, b)
 		left := make(chan error)

@@ -16,21 +16,21 @@ import (
 )
 
 // sweeping returns a store on the same table that sweeps after each claim.
-func (b *bundle) sweeping(t *testing.T) *idemsql.Store {
+func (b *testStore) sweeping(t *testing.T) *idemsql.Store {
 	t.Helper()
 	store, err := idemsql.New(t.Context(), b.db, idemsql.WithTable(b.tableName()), idemsql.WithSweep(1))
 	testenv.Must(t, err)
 	return store
 }
 
-func (b *bundle) tableName() string {
+func (b *testStore) tableName() string {
 	if b.table == "" {
 		return "idem_records"
 	}
 	return b.table
 }
 
-func (b *bundle) allRows(t *testing.T) (n int) {
+func (b *testStore) allRows(t *testing.T) (n int) {
 	t.Helper()
 	testenv.Must(t, b.db.GetContext(t.Context(), &n, "SELECT count(*) FROM "+b.tableName()))
 	return n
@@ -38,7 +38,7 @@ func (b *bundle) allRows(t *testing.T) (n int) {
 
 func TestJoinedCallsSweep(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		b.mustClaim(claimOf("expired"), driver.DecisionClaimed)
 		b.change(t, "purge_at = 1", "expired")
@@ -85,7 +85,7 @@ func sweepConcurrently(t *testing.T) {
 
 func TestPurgeDeletesOnlyTheStepsOfKeysThatHaveEnded(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(t *testing.T, b *bundle) {
+	everywhere(t, func(t *testing.T, b *testStore) {
 		t.Helper()
 		p := halfPaid(t, b, new(shop), "open", "done")
 		_, err := p.payOnce(t.Context(), order{"done", 500})

@@ -27,17 +27,17 @@ var sweptKinds = map[string]int64{"records": 0, "steps": 4e18, "tombstones": 5e1
 const sweepsToLookBack = 64
 
 // due inserts n rows of a kind that were due long ago, each at another time.
-func (b *bundle) due(s server, kind string, n int) {
+func (b *testStore) due(s server, kind string, n int) {
 	b.t.Helper()
 	b.expired(s, n)
 	number := "CAST(convert_from(id, 'UTF8') AS bigint)"
-	if s.family() {
+	if s.isMySQL() {
 		number = "CAST(id AS SIGNED)"
 	}
 	b.db.MustExec(fmt.Sprintf("UPDATE %s SET scope = '0:,0:,', purge_at = %d + %s WHERE scope = 'purged'", b.table, sweptKinds[kind], number))
 }
 
-func (b *bundle) dueRows() (n int) {
+func (b *testStore) dueRows() (n int) {
 	b.t.Helper()
 	testenv.Must(b.t, b.db.Get(&n, "SELECT count(*) FROM "+b.table+" WHERE scope = '0:,0:,'"))
 	return n
@@ -163,7 +163,7 @@ func TestSweepsDoNotRereadDeletedRowsDuringABackup(t *testing.T) {
 	}
 }
 
-func (b *bundle) purgeEntriesRead() (n int) {
+func (b *testStore) purgeEntriesRead() (n int) {
 	b.t.Helper()
 	if _, err := b.db.Exec("SELECT pg_stat_force_next_flush()"); err != nil {
 		b.t.Skipf("counting needs PostgreSQL 15: %v", err)
@@ -206,7 +206,7 @@ func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 
 // holdDeletions makes each DELETE wait until the test ends, and returns a function that counts them. They sleep, because the
 // store would stop a statement that waits for a lock.
-func (b *bundle) holdDeletions(t *testing.T) (count func() int) {
+func (b *testStore) holdDeletions(t *testing.T) (count func() int) {
 	t.Helper()
 	b.db.MustExec(strings.ReplaceAll(`
 		CREATE SEQUENCE {table}_deletions;

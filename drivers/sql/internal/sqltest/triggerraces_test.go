@@ -22,7 +22,7 @@ func TestJobIsStoredDespiteATriggerAndACompetitorsLock(t *testing.T) {
 		b := s.open(t)
 		job := claimOf("job")
 		job.Input = []byte("input")
-		competitor := s.one(t, b)
+		competitor := s.openWithOneConn(t, b)
 		competitor.db.MustExec("DO GET_LOCK(CONCAT('idem:', LEFT(SHA2(CONCAT(DATABASE(), ?), 256), 56)), 0)", mysql.Dialect.LockOf(b.table, job.Key))
 
 		var scheduled driver.ClaimResult
@@ -43,7 +43,7 @@ func TestStatementPreparedDuringCreateTriggerDoesNotKeepFailing(t *testing.T) {
 	s := servers["mariadb"]
 	admin := s.open(t)
 	admin.alter("CREATE TRIGGER {table}_d AFTER DELETE ON {table} FOR EACH ROW DELETE FROM {table}_effects")
-	b := s.one(t, admin)
+	b := s.openWithOneConn(t, admin)
 	open := admin.db.MustBegin()
 	defer func() { _ = open.Rollback() }()
 	open.MustExec("DELETE FROM " + b.table + " WHERE FALSE")
@@ -64,7 +64,7 @@ func TestStatementPreparedDuringCreateTriggerDoesNotKeepFailing(t *testing.T) {
 	b.mustClaim(claimOf("after"), driver.DecisionClaimed)
 }
 
-func (b *bundle) awaitMetadataLockWaits(want int) {
+func (b *testStore) awaitMetadataLockWaits(want int) {
 	b.t.Helper()
 	poll, giveUp := time.Tick(5*time.Millisecond), time.After(2*time.Minute)
 	for {

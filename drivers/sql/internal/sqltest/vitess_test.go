@@ -43,7 +43,7 @@ func (c versionedConn) QueryContext(ctx context.Context, query string, args []sq
 }
 
 // withVersion opens another store on the table of b, whose MySQL server reports the given version.
-func (b *bundle) withVersion(t *testing.T, version string) *idemsql.Store {
+func (b *testStore) withVersion(t *testing.T, version string) *idemsql.Store {
 	t.Helper()
 	config, err := mysql.ParseDSN(b.path)
 	testenv.Must(t, err)

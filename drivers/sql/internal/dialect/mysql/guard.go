@@ -43,15 +43,15 @@ const noSuchSavepointCode = 1305
 // wroteAfterRollback reports whether the connection ran another statement after the one that caused a
 // rollback. If it didn't, SHOW ERRORS still lists that statement's error.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, afterSavepointRollback bool) bool {
-	found := true
+	wrote := true
 	err := tx.Query(ctx, "SHOW ERRORS", nil, func(scan func(...any) error) error {
 		var level, message string
 		var code int
 		err := scan(&level, &code, &message)
 		if slices.Contains(rollbackErrorCodes, code) || afterSavepointRollback && code == noSuchSavepointCode {
-			found = false
+			wrote = false
 		}
 		return err
 	})
-	return err == nil && found
+	return err == nil && wrote
 }
