@@ -35,6 +35,9 @@ func TestPayoutPrograms(t *testing.T) {
 		awaitTurn(t)
 		seed := cmp.Or(*seedFlag, 1)
 		count := paymentCount(name)
+		if *countFlag == 0 {
+			count = max(count, 2*8*int(payoutKinds)) // eight tenants of each kind, with and without Strict
+		}
 		size := min(bankSize, (count+1)/2) // two seeds at least; see isStrict
 		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {
@@ -67,6 +70,9 @@ type bank struct {
 	operations               [payoutKinds]*idem.Operation
 	wrapped                  [payoutKinds]func(context.Context, string) (string, error)
 	announce, schedule       func(context.Context, string) error
+	billLater                func(context.Context, string) error
+
+	withdrawalsElsewhere *idem.Operation // in another process
 }
 
 func newBank(t *testing.T, name testenv.Name, seed uint64, size int) *bank {
@@ -110,7 +116,7 @@ func (b *bank) play(seed uint64) {
 		b.each(func(p *payout) {
 			p.drawTrouble()
 			switch n := p.random.IntN(4); {
-			case round == 0, n == 0, p.kind == reordered:
+			case round == 0, n == 0, p.kind == reordered, p.kind == withdrawn:
 				b.call(ctx, p)
 			case n == 1:
 				b.operate(ctx, p)
@@ -129,12 +135,17 @@ func (b *bank) play(seed uint64) {
 		b.pass(2 * time.Hour)
 		b.each(func(p *payout) {
 			b.operate(ctx, p)
-			if p.kind == nested || p.kind == reordered {
+			if slices.Contains([]payoutKind{nested, reordered, withdrawn, billed, billedResumably}, p.kind) {
 				b.call(ctx, p)
 			}
 		})
 		b.resume()
 	}
+	b.each(func(p *payout) {
+		if p.kind.isBill() {
+			b.readBillOutcome(ctx, p)
+		}
+	})
 	b.report(seed)
 }
 
@@ -157,7 +168,7 @@ func (b *bank) report(seed uint64) {
 	}
 
 	reported := map[string]bool{}
-	refused := 0
+	var refused, declinedWithFunds, settled int
 	for _, p := range b.inOrder {
 		for _, rule := range p.check(entries[p.id]) {
 			if finding := fmt.Sprint(p.kind, rule); !reported[finding] {
@@ -168,8 +179,13 @@ func (b *bank) report(seed uint64) {
 		if p.refused {
 			refused++
 		}
+		if p.withdrawal.answers[answerDeclined] && entries[p.id][depositEntry] > 0 {
+			declinedWithFunds++
+		}
+		settled += p.bill.findings
 	}
 	b.t.Logf("%d payouts have left %d entries, and %d unknown outcomes", len(b.inOrder), len(rows), refused)
+	b.t.Logf("%d declines were followed by a deposit, and the provider was asked about %d late bills", declinedWithFunds, settled)
 }
 
 func (b *bank) inTransaction(f func(context.Context) error) {
@@ -201,7 +217,7 @@ func (b *bank) each(f func(*payout)) {
 }
 
 func (b *bank) drain() {
-	for _, op := range append(b.operations[:], b.ledger, b.events) {
+	for _, op := range append(b.operations[:], b.ledger, b.events, b.withdrawalsElsewhere) {
 		_ = op.Drain(b.t.Context()) // it fails only when the test has ended
 	}
 }
@@ -209,7 +225,9 @@ func (b *bank) drain() {
 // resume runs the unfinished calls that are due.
 func (b *bank) resume() {
 	var all sync.WaitGroup
-	for _, op := range []*idem.Operation{b.operations[resumed], b.operations[reconciled], b.operations[scheduled], b.events} {
+	for _, op := range []*idem.Operation{
+		b.operations[resumed], b.operations[reconciled], b.operations[scheduled], b.operations[billedResumably], b.operations[billedLater], b.events,
+	} {
 		all.Go(func() {
 			if err := resumeDespiteTimeouts(b.t, op); err != nil {
 				b.t.Error(err)
@@ -270,6 +288,15 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	}
 	notRun := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
 
+	withdrawals := func() *idem.Operation {
+		// The outcome has to outlast the program. A withdrawal that succeeded is kept forever.
+		return operation("withdrawals", ledger, idem.ExactlyOnce, idem.WithFailurePolicy(idem.PolicyCache),
+			idem.ReplayableSentinel("funds", errNoFunds), idem.WithRetention(idem.RetainForever), idem.WithFailureRetention(100*day))
+	}
+	bills := func(alias idem.Alias, opts ...idem.OperationOption) *idem.Operation {
+		return leased(alias, keys, idem.AtLeastOnce, append(opts, idem.WithRerunWindow(rerunWindow), idem.WithRetention(100*day))...)
+	}
+
 	b.ledger = operation("ledger", ledger, idem.ExactlyOnce)
 	b.events = leased("events", ledger, idem.AtLeastOnce, idem.WithDeadLetterInput())
 	b.requests = operation("requests", stores.Memory(t), idem.AtLeastOnce)
@@ -279,7 +306,13 @@ func (b *bank) start(keys, ledger driver.Driver) {
 		scheduled:  leased("scheduled", keys, idem.AtLeastOnce),
 		nested:     leased("nested", keys, idem.AtLeastOnce, idem.WithRetention(100*day)),
 		reordered:  operation("orders", ledger, idem.ExactlyOnce),
+		withdrawn:  withdrawals(),
+
+		billed:          bills("bills"),
+		billedResumably: bills("resumable bills", idem.WithReconcile(b.reconcileBill)),
+		billedLater:     bills("later bills"),
 	}
+	b.withdrawalsElsewhere = withdrawals()
 
 	key := idem.KeyOf(func(id string) string { return b.payouts[id].key() })
 	var err error
@@ -292,10 +325,20 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	})
 	testenv.Must(t, err)
 
+	byID := idem.KeyOf(func(id string) string { return id })
+	b.wrapped[billed], err = idem.Wrap(b.operations[billed], billScope, byID, b.charge)
+	testenv.Must(t, err)
+	b.wrapped[billedResumably], err = idem.Wrap(b.operations[billedResumably], billScope, byID, b.chargeInSteps, idem.Resumable())
+	testenv.Must(t, err)
+	b.billLater, err = idem.Later(b.operations[billedLater], billScope, byID, func(ctx context.Context, id string) error {
+		return testenv.ErrorOf(b.charge(ctx, id))
+	})
+	testenv.Must(t, err)
+
 	name, opts := "announce", []idem.WrapOption(nil)
 	if b.now > day { // a deployment has renamed the function
 		name, opts = "publish", []idem.WrapOption{idem.WithFormerName(name)}
 	}
-	b.announce, err = idem.Later(b.events, name, idem.KeyOf(func(id string) string { return id }), b.send, opts...)
+	b.announce, err = idem.Later(b.events, name, byID, b.send, opts...)
 	testenv.Must(t, err)
 }

@@ -26,6 +26,8 @@ const (
 	failsOpen        extra = "fail open"
 	withoutOutcomes  extra = "without outcomes"
 	failureRetention extra = "failure retention"
+	namedVariable    extra = "named variable"
+	namedType        extra = "named type"
 	strict           extra = "strict"
 )
 
@@ -57,16 +59,17 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 		"owner":              idem.WithOwner(func(context.Context) string { return alias }),
 		"observer":           idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) {}}),
 		"only named errors":  idem.WithClassifier(idem.ReplayableOnly),
+
+		namedVariable:    idem.ReplayableSentinel("declined", errDeclined),
+		namedType:        idem.Replayable[*declinedError]("declined type"),
+		failureRetention: idem.WithFailureRetention(time.Hour),
 	}
 	if g == idem.ExactlyOnce {
 		return all
 	}
 
-	all["named variable"] = idem.ReplayableSentinel("declined", errDeclined)
-	all["named type"] = idem.Replayable[*declinedError]("declined type")
 	all["without cancel"] = idem.WithoutCancel()
 	all["maximum lease"] = idem.WithMaxLease(time.Minute)
-	all[failureRetention] = idem.WithFailureRetention(time.Hour)
 	all["reconciles later"] = idem.WithReconcileAfter(soon)
 	if g == idem.AtMostOnce {
 		all[withoutOutcomes] = idem.WithoutOutcomes() //nolint:staticcheck // deprecated options have to work too

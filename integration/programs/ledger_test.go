@@ -3,8 +3,10 @@ package programs
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/idem-go/idem"
 )
@@ -26,6 +28,10 @@ type ledger struct {
 	steps  map[subject]int
 	excuse map[subject]int // how many extra effects are allowed
 	anew   map[subject]int // how many extra runs of a step are allowed
+
+	declinedAt     map[subject]time.Time // when a caller first received a decline that must be final
+	notRunFindings map[subject]int       // how often an operator or a reconciler found that the key had no effect
+	forgotten      map[subject]bool
 }
 
 // run is one run of a function.
@@ -36,21 +42,24 @@ type run struct {
 	resolved bool    // an operator or WithReconcile has recorded this run as the outcome
 	effect   bool    // it had an effect outside of a transaction
 	promised bool    // the function believes that it had its effect
+
+	calledAt, beganAt time.Time // the run's claim was granted between these
 }
 
 func newLedger() *ledger {
 	return &ledger{
 		runs: make(map[string]*run), steps: make(map[subject]int), excuse: make(map[subject]int), anew: make(map[subject]int),
 		names: make(map[subject]string), keys: make(map[string]subject),
+		declinedAt: make(map[subject]time.Time), notRunFindings: make(map[subject]int), forgotten: make(map[subject]bool),
 	}
 }
 
 // begin records that a call runs its function, and returns the ID of the run.
-func (l *ledger) begin(s subject, by *action) (id string) {
+func (l *ledger) begin(s subject, by *action, calledAt time.Time) (id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	id = "run " + strconv.Itoa(len(l.runs)+1)
-	l.runs[id] = &run{of: s, by: by, request: by.request}
+	l.runs[id] = &run{of: s, by: by, request: by.request, calledAt: calledAt, beganAt: time.Now()}
 	return id
 }
 
@@ -153,6 +162,13 @@ func (l *ledger) excused(s subject, anew bool) {
 	}
 }
 
+// forgets records that an operator is about to delete the key's record, and with it any decline or rerun window.
+func (l *ledger) forgets(s subject) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.forgotten[s] = true
+}
+
 // stepsAnew allows one more run of each step of the key. Call it when the key's outcome may expire, because the
 // steps run again after expiry.
 func (l *ledger) stepsAnew(s subject) {
@@ -179,7 +195,7 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 		}
 	}
 
-	violations := l.repeatedEffects(operations, committed)
+	violations := slices.Concat(l.repeatedEffects(operations, committed), l.reversedDeclines(operations, committed), l.lateRuns(operations))
 	for s, n := range l.steps {
 		if most := 1 + l.anew[s]; n > most {
 			violations = append(violations, fmt.Sprintf("the step of %v has finished %d times, at most %d times are allowed", s, n, most))

@@ -30,15 +30,17 @@ func TestNestingPrograms(t *testing.T) {
 	first := cmp.Or(*seedFlag, 1)
 	for n := range cmp.Or(*countFlag, testenv.Size(150, 5_000)) {
 		seed := first + uint64(n)
-		root := newNode(rand.New(rand.NewPCG(seed, 0)), "request", nesting{})
-		usual := playNesting(t, places, fmt.Sprint(seed, " default"), root)
-		strict := playNesting(t, places, fmt.Sprint(seed, " strict"), root, idem.Strict())
+		random := rand.New(rand.NewPCG(seed, 0))
+		root := newNode(random, "request", nesting{})
+		policy := []idem.FailurePolicy{idem.PolicyRelease, idem.PolicyCache}[random.IntN(2)]
+		usual := playNesting(t, places, fmt.Sprint(seed, " default"), root, policy)
+		strict := playNesting(t, places, fmt.Sprint(seed, " strict"), root, policy, idem.Strict())
 
 		if !slices.Equal(usual, strict) {
 			t.Errorf("with Strict:\n%s\nwithout:\n%s", strings.Join(strict, "\n"), strings.Join(usual, "\n"))
 		}
 		if t.Failed() {
-			t.Fatalf("seed %d:\n%s", seed, root)
+			t.Fatalf("seed %d, with the policy %v under ExactlyOnce:\n%s", seed, policy, root)
 		}
 	}
 }
@@ -121,8 +123,10 @@ type nestingPlay struct {
 const tenant = "acme"
 
 // playNesting repeats the request until it has an outcome, and returns what has happened. It checks that each node passes on
-// the same key in each run, and that no other node does.
-func playNesting(t *testing.T, places []driver.Driver, name string, root *node, opts ...idem.OperationOption) (trace []string) {
+// the same key in each run, and that no other node does. The policy is that of the ExactlyOnce operations.
+func playNesting(
+	t *testing.T, places []driver.Driver, name string, root *node, policy idem.FailurePolicy, opts ...idem.OperationOption,
+) (trace []string) {
 	t.Helper()
 	p := &nestingPlay{t: t, runs: map[string]int{}, nodes: map[string]string{}}
 	opts = append(opts, idem.WithLogger(slog.New(slog.DiscardHandler)), idem.WithKeySpace(name))
@@ -133,9 +137,9 @@ func playNesting(t *testing.T, places []driver.Driver, name string, root *node, 
 		if place == 0 {
 			g = idem.AtLeastOnce
 		}
-		own := opts
-		if g != idem.ExactlyOnce {
-			own = append(slices.Clone(opts), idem.ReplayableSentinel("declined", errDeclined))
+		own := append(slices.Clone(opts), idem.ReplayableSentinel("declined", errDeclined))
+		if g == idem.ExactlyOnce {
+			own = append(own, idem.WithFailurePolicy(policy))
 		}
 		p.operations = append(p.operations, stores.LenientOperation(t, "calls", store, g, own...))
 
@@ -148,14 +152,25 @@ func playNesting(t *testing.T, places []driver.Driver, name string, root *node, 
 		p.jobs, senders = append(p.jobs, send), append(senders, events)
 	}
 
-	for err := errTimeout; errors.Is(err, errTimeout); {
-		err = idem.Do(t.Context(), "order-7", p.function(root), idem.On(p.operations[root.place]), idem.WithScope(tenant))
+	send := func() error {
+		return idem.Do(t.Context(), "order-7", p.function(root), idem.On(p.operations[root.place]), idem.WithScope(tenant))
+	}
+	err := errTimeout
+	for errors.Is(err, errTimeout) {
+		err = send()
 		if err != nil && !errors.Is(err, errTimeout) && !errors.Is(err, errDeclined) {
 			t.Errorf("%s: the request has failed with %v", name, err)
 		}
 		trace = append(trace, fmt.Sprint("the caller gets ", err))
 		for _, events := range senders {
 			testenv.Must(t, events.Drain(t.Context()))
+		}
+	}
+
+	// A node fails only in its first run, so a duplicate would get further unless the decline was stored.
+	if errors.Is(err, errDeclined) && policy == idem.PolicyCache && root.place > 0 {
+		if err := send(); !errors.Is(err, errDeclined) || !errors.As(err, new(*idem.ReplayedError)) {
+			t.Errorf("%s: a duplicate got %v, want the stored decline", name, err)
 		}
 	}
 

@@ -20,16 +20,32 @@ import (
 type payoutKind int
 
 const (
-	resumed    payoutKind = iota // as in docs/how-to/use-steps.md
-	reconciled                   // the same under AtMostOnce
-	scheduled                    // it is a function of Later
-	nested                       // inside a request, with WithOuterScope; its client repeats it
-	reordered                    // it is an ExactlyOnce order, whose key is used for one request after another
+	resumed         payoutKind = iota // as in docs/how-to/use-steps.md
+	reconciled                        // the same under AtMostOnce
+	scheduled                         // it is a function of Later
+	nested                            // inside a request, with WithOuterScope; its client repeats it
+	reordered                         // it is an ExactlyOnce order, whose key is used for one request after another
+	withdrawn                         // it is an ExactlyOnce withdrawal, whose decline is final; see withdrawal_test.go
+	billed                            // it is a charge with a rerun window, which its client repeats; see billing_test.go
+	billedResumably                   // the same with steps, Resume, and a reconciler
+	billedLater                       // the same as a job
 	payoutKinds
 )
 
 func (k payoutKind) String() string {
-	return [...]string{"resumed", "reconciled", "scheduled", "nested", "reordered"}[k]
+	return [...]string{
+		"resumed", "reconciled", "scheduled", "nested", "reordered", "withdrawn", "billed", "billed resumably", "billed later",
+	}[k]
+}
+
+func (k payoutKind) isBill() bool { return k == billed || k == billedResumably || k == billedLater }
+
+// usualRequests returns about how many requests a call sends to the stores.
+func (k payoutKind) usualRequests() int {
+	if k == withdrawn || k == billed {
+		return 4
+	}
+	return 10
 }
 
 // shortestBooking is how long a booking protects its step at least.
@@ -61,6 +77,9 @@ type payout struct {
 	doubts   map[string]time.Duration // for each step, when a run that may have committed it was first interrupted
 	payments map[string]bool          // the keys that the provider has paid
 	events   int                      // how often the broker has taken or rejected the event
+
+	withdrawal withdrawal
+	bill       bill
 }
 
 // payoutTrouble is what goes wrong in one round.
@@ -73,10 +92,14 @@ type payoutTrouble struct {
 
 func newPayout(seed uint64, i int) *payout {
 	digit := func(bit int) string { return strconv.Itoa(1 + i>>bit&1) }
+
+	// Each seed starts with another kind, so that even a short run has a withdrawal and a bill.
+	first := payoutKind((seed - 1) % uint64(payoutKinds) * uint64(withdrawn))
 	p := &payout{
-		id: fmt.Sprint("payout-", i), kind: payoutKind(i/8) % payoutKinds, random: rand.New(rand.NewPCG(seed, uint64(i)+1)),
+		id: fmt.Sprint("payout-", i), kind: (first + payoutKind(i/8)) % payoutKinds, random: rand.New(rand.NewPCG(seed, uint64(i)+1)),
 		tenant: [3]string{digit(0), digit(1), digit(2)}, order: strconv.Itoa(i / 8),
 		doubts: map[string]time.Duration{}, payments: map[string]bool{},
+		withdrawal: withdrawal{answers: map[answer]bool{}},
 	}
 	p.lacksFunds = p.random.IntN(20) == 0
 	p.declined = p.random.IntN(5) == 0
@@ -115,7 +138,7 @@ func (p *payout) drawTrouble() {
 		p.trouble.Down = []string{"provider", "provider", "ledger", "broker", "", "", "", ""}[p.random.IntN(8)]
 	}
 	p.trouble.Fault = []string{"leaves", "leaves", "dies", "dies", ""}[p.random.IntN(5)]
-	p.trouble.Request = 1 + p.random.IntN(10)
+	p.trouble.Request = 1 + p.random.IntN(p.kind.usualRequests())
 	p.trouble.Arrives = p.random.IntN(3) > 0
 	p.faults.Store(0)
 	p.notef("trouble: %+v", p.trouble)
@@ -227,6 +250,12 @@ func (b *bank) call(ctx context.Context, p *payout) {
 	got := p.id
 	var err error
 	switch p.kind {
+	case withdrawn:
+		b.withdraw(ctx, p)
+		return
+	case billed, billedResumably, billedLater:
+		b.sendBill(ctx, p)
+		return
 	case scheduled:
 		err = b.schedule(ctx, p.id)
 		p.update(func() { p.accepted = err == nil && !callerIn(ctx).isDead() })
@@ -268,7 +297,11 @@ func (b *bank) reorder(ctx context.Context, p *payout) error {
 // operate does what the guides tell an operator: a payout whose outcome is unknown may run again, because its steps are
 // safe to repeat.
 func (b *bank) operate(ctx context.Context, p *payout) {
-	if p.kind == reordered || p.ended || p.refused {
+	if p.kind.isBill() {
+		b.settleBill(ctx, p)
+		return
+	}
+	if p.kind == reordered || p.kind == withdrawn || p.ended || p.refused {
 		return
 	}
 	key, scopes := p.key(), []idem.KeyOption{idem.WithScope("pay out")}
@@ -284,11 +317,29 @@ func (b *bank) operate(ctx context.Context, p *payout) {
 
 // check returns the rules that the payout has broken. entries counts its entries in the ledger.
 func (p *payout) check(entries map[string]int) (broken []string) {
+	rules := p.payoutRules(entries)
+	switch {
+	case p.kind == withdrawn:
+		rules = p.withdrawalRules(entries)
+	case p.kind.isBill():
+		rules = p.billRules()
+	}
+	rules[p.broken] = p.broken != ""
+
+	for rule, isBroken := range rules {
+		if isBroken {
+			broken = append(broken, rule)
+		}
+	}
+	return broken
+}
+
+// payoutRules reports, for each rule, whether the payout broke it.
+func (p *payout) payoutRules(entries map[string]int) map[string]bool {
 	reserved, closed, paid := entries["reserve"], entries["book"]+entries["release"], len(p.payments)
-	for rule, isBroken := range map[string]bool{
-		p.broken:                      p.broken != "",
-		"a step was booked twice":     reserved > 1 || closed > 1,
-		"the provider has paid twice": paid > 1,
+	return map[string]bool{
+		"a step was booked twice":                      reserved > 1 || closed > 1,
+		"the provider has paid twice":                  paid > 1,
 		"a reservation is neither booked nor released": reserved > closed && !p.refused,
 		"a payment is not booked":                      paid > entries["book"] && !p.refused,
 		"a booking lacks its payment or reservation":   entries["book"] > paid || closed > reserved,
@@ -296,10 +347,5 @@ func (p *payout) check(entries map[string]int) (broken []string) {
 		"a booking was not announced":                  entries["book"] > 0 && p.events == 0,
 		"an event was sent without its booking":        entries["book"] == 0 && p.events > 0,
 		"an order lacks the line of its step":          entries["order"] != entries["line"],
-	} {
-		if isBroken {
-			broken = append(broken, rule)
-		}
 	}
-	return broken
 }

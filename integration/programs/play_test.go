@@ -67,6 +67,7 @@ func (w *world) act(ctx context.Context, a action, left *sync.WaitGroup) {
 		case forget:
 			s := subject{a.operation, strconv.Itoa(a.key)}
 			w.excused(s, true)
+			w.forgets(s)
 			o := w.settings[a.operation]
 			_ = p.operations[a.operation].Forget(ctx, o.keyIn(p, s), o.keyOptions()...)
 		case pause:
@@ -121,6 +122,8 @@ func (f frame) call(ctx context.Context, a action) error {
 	opts := append(o.callOptions(a.request, f.inScope), idem.On(f.process.operations[a.operation]))
 	ctx, cancel := a.limited(ctx)
 	defer cancel()
+	calledAt := time.Now()
+	var funcErr error
 	res, err = idem.ExecuteResult(ctx, o.keyIn(f.process, s), func(ctx context.Context) (string, error) {
 		if ran = true; o.guarantee == idem.ExactlyOnce {
 			inner.within = new(transaction)
@@ -128,14 +131,19 @@ func (f frame) call(ctx context.Context, a action) error {
 		if run, _ := idem.FromContext(ctx); run.Fence() == 0 {
 			f.excused(s, true) // it runs without protection
 		}
-		id := f.begin(s, &a)
+		id := f.begin(s, &a, calledAt)
 		for _, b := range a.body {
-			if err := inner.do(ctx, b, s, id); err != nil {
-				return "", err
+			if funcErr = inner.do(ctx, b, s, id); funcErr != nil {
+				return "", funcErr
 			}
 		}
 		return id, nil
 	}, opts...)
+
+	joined := f.within != nil // such a call ignores the policy
+	if o.storesDeclines && !joined && o.isFinalDecline(err, funcErr) {
+		f.toldDecline(s)
+	}
 	return err
 }
 

@@ -29,6 +29,9 @@ type operation struct {
 	reconciles bool
 	enlists    bool // WithOwnTransaction
 
+	storesDeclines bool          // PolicyCache under ExactlyOnce
+	window         time.Duration // WithRerunWindow; 0: none
+
 	extras      []extra
 	lookup      []verb // what its reconciler does before it answers
 	lookupFails bool   // the reconciler cannot find out what happened
@@ -51,6 +54,37 @@ func (p program) withOwnTransactions(seed uint64) program {
 	}
 	return p
 }
+
+// withDeclinesAndWindows returns a program in which about half of the ExactlyOnce operations store declines, and half of those
+// that could have WithRerunWindow have it. Most windows pass while the program runs.
+func (p program) withDeclinesAndWindows(seed uint64) program {
+	r := rand.New(rand.NewPCG(seed, 2))
+	p.operations = slices.Clone(p.operations)
+	for i, o := range p.operations {
+		switch {
+		case r.IntN(2) == 0:
+		case o.guarantee == idem.ExactlyOnce:
+			o.storesDeclines = true
+			if !o.registersDecline() && r.IntN(4) > 0 {
+				o.extras = append(slices.Clone(o.extras), []extra{namedVariable, namedType}[r.IntN(2)])
+			}
+		case o.guarantee == idem.AtLeastOnce && !o.holds && !o.enlists && !o.has(failsOpen):
+			o.window = []time.Duration{time.Millisecond, soon, soon, time.Hour}[r.IntN(4)]
+		}
+		p.operations[i] = o
+	}
+
+	// Few calls fail by chance, and even fewer are retried, so add a thread that does both.
+	for i, o := range p.operations {
+		if o.storesDeclines || o.window > 0 {
+			g := generator{r, len(p.operations), false}
+			p.threads = append(slices.Clone(p.threads), g.retriedFailure(i, o))
+		}
+	}
+	return p
+}
+
+func (o operation) registersDecline() bool { return o.has(namedVariable) || o.has(namedType) }
 
 func (o operation) has(e extra) bool { return slices.Contains(o.extras, e) }
 
@@ -153,6 +187,23 @@ func (g generator) thread() (all []action) {
 	return all
 }
 
+// retriedFailure returns a thread whose call of the nth operation fails after its effect, and is then retried.
+func (g generator) retriedFailure(n int, o operation) []action {
+	key := g.IntN(2)
+	callWith := func(body ...action) action {
+		return action{do: call, process: g.IntN(2), operation: n, key: key, body: body}
+	}
+
+	if o.storesDeclines {
+		return []action{callWith(action{do: effect}, action{do: fail}), callWith(action{do: effect})}
+	}
+	return []action{
+		callWith(action{do: step}, action{do: effect}, action{do: []verb{timeout, die}[g.IntN(2)]}),
+		{do: pause},
+		callWith(action{do: step}, action{do: effect}),
+	}
+}
+
 func (g generator) call(depth int) action {
 	a := action{do: call, process: g.IntN(2), operation: g.IntN(g.operations), key: g.IntN(2), request: max(0, g.IntN(6)-3)}
 	if g.IntN(5) == 0 {
@@ -217,6 +268,7 @@ func (o operation) plainer() (all []operation) {
 		func(o *operation) { o.holds, o.reconciles = false, false },
 		func(o *operation) { o.table, o.cached, o.waits = 0, false, false },
 		func(o *operation) { o.short = false },
+		func(o *operation) { o.storesDeclines, o.window = false, 0 },
 		func(o *operation) { o.lookup = nil },
 		func(o *operation) { o.extras = nil },
 	} {
@@ -259,7 +311,7 @@ func (p program) String() string {
 		fmt.Fprintf(&b, "operation %d: %v, table %d", i, o.guarantee, o.table)
 		for word, is := range map[string]bool{
 			"outcomes expire soon": o.short, "local cache": o.cached, "waits": o.waits, "PolicyHold": o.holds, "reconciles": o.reconciles,
-			"own transaction": o.enlists,
+			"own transaction": o.enlists, "stores declines": o.storesDeclines, "rerun window of " + o.window.String(): o.window > 0,
 		} {
 			if is {
 				b.WriteString(", " + word)

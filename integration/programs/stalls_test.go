@@ -57,7 +57,7 @@ func TestNeitherAStallNorTheTimeLimitExcusesASecondEffectOfExactlyOnce(t *testin
 	for guarantee, want := range map[idem.Guarantee]bool{idem.ExactlyOnce: true, idem.AtLeastOnce: false} {
 		w := &world{ledger: newLedger(), settings: []operation{{guarantee: guarantee}}}
 		order := subject{key: "order"}
-		w.store = &store{db: committedRuns{runs: []string{w.begin(order, new(action)), w.begin(order, new(action))}}}
+		w.store = &store{db: committedRuns{runs: []string{w.begin(order, new(action), time.Now()), w.begin(order, new(action), time.Now())}}}
 		w.followUps.named = map[string]followUp{"a job that has not run": {by: later, accepted: true}}
 
 		ctx, cancel := context.WithTimeout(t.Context(), 0)
@@ -72,9 +72,9 @@ func TestNeitherAStallNorTheTimeLimitExcusesASecondEffectOfExactlyOnce(t *testin
 func TestStallExcusesACallThatRunsAgainAfterItsKeyWasForgotten(t *testing.T) {
 	t.Parallel()
 	l, order, onlyCall := newLedger(), subject{key: "order"}, new(action)
-	first := l.begin(order, onlyCall)
+	first := l.begin(order, onlyCall, time.Now())
 	l.excused(order, true)
-	second := l.begin(order, onlyCall)
+	second := l.begin(order, onlyCall, time.Now())
 
 	violation := l.violation([]operation{{guarantee: idem.ExactlyOnce}}, map[string]int{first: 1, second: 1})
 	if violation == "" || isSafetyViolation(violation) {

@@ -13,6 +13,9 @@ type caller struct {
 	of    *payout
 	leave context.CancelFunc
 
+	afterRollback func() // if it is set, it runs before each transaction that follows the call's first one
+	transactions  int
+
 	mu       sync.Mutex
 	requests int
 	dead     bool
@@ -54,6 +57,16 @@ func (c *caller) hasLeft() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.left
+}
+
+func (c *caller) beginsTransaction() {
+	if c.afterRollback == nil {
+		return
+	}
+	c.transactions++
+	if c.transactions > 1 {
+		c.afterRollback()
+	}
 }
 
 // meetsFault counts a request, and reports whether the caller leaves or dies during it.
@@ -122,9 +135,12 @@ func (s *troubled) Release(ctx context.Context, p driver.ReleaseParams) (driver.
 func (s *troubled) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	store, _ := driver.As[driver.Transactor](s.Driver)
 	c := callerIn(ctx)
-	switch {
-	case c == nil, ctx.Value(driver.TransactionKey{}) != nil:
+	if c == nil || ctx.Value(driver.TransactionKey{}) != nil {
 		return store.Transact(ctx, p, fn)
+	}
+
+	c.beginsTransaction()
+	switch {
 	case c.isDead(), c.hasLeft():
 		return none, driver.ErrLost
 	case c.of.trouble.Down == "ledger":
