@@ -42,10 +42,12 @@ func (k payoutKind) isBill() bool { return k == billed || k == billedResumably |
 
 // usualRequests returns about how many requests a call sends to the stores.
 func (k payoutKind) usualRequests() int {
-	if k == withdrawn || k == billed {
-		return 4
+	switch k {
+	case withdrawn, billed:
+		return 2
+	default:
+		return 10
 	}
-	return 10
 }
 
 // shortestBooking is how long a booking protects its step at least.
