@@ -22,8 +22,9 @@ const (
 // gets a reply.
 var (
 	smallProbeBurstSizes = []int{5}
-	// Used when a lease may expire. The lease leaves time for only one more try that hangs, so the probe has to close all dead
-	// connections. A client with more dead idle connections than the sum of these sizes can still lose a 30-second lease.
+	// A large probe is for a request whose lease may expire. The lease can survive only one more attempt that hangs,
+	// so the probe has to close all dead connections. If a client has more dead idle connections than the sum of
+	// these sizes, it can still lose a 30-second lease.
 	largeProbeBurstSizes = []int{16, 32}
 )
 
