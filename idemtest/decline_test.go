@@ -76,21 +76,3 @@ func TestDeclineThatPrecedesAnOutageIsNotBlamedOnIt(t *testing.T) {
 		})
 	})
 }
-
-func TestEarlierVersionsMayStoreDeclinesOrNot(t *testing.T) {
-	t.Parallel()
-	for _, isEmpty := range []bool{false, true} {
-		dir := t.TempDir()
-		var opts []Option
-		if isEmpty {
-			opts = append(opts, WantFailure())
-		}
-
-		// Each version also has to finish the calls of those before it.
-		for _, policy := range []idem.FailurePolicy{idem.PolicyRelease, idem.PolicyCache, idem.PolicyRelease} {
-			build := wallet{policy: policy, isEmpty: isEmpty}.build
-			wantReport(t, saveVersion(t, dir, build, opts...))
-			wantReport(t, checkVersions(t, dir, build, opts...))
-		}
-	}
-}

@@ -74,6 +74,24 @@ func refactors() map[string]refactor {
 			safe:     shop{guarantee: idem.AtMostOnce, name: "buy", option: wasKey("order-7", "pay")}.build,
 			findings: says("charge happened 2 times"),
 		},
+		"declines become final": {
+			old:  wallet{policy: idem.PolicyRelease, isEmpty: true}.build,
+			safe: wallet{policy: idem.PolicyCache, isEmpty: true}.build,
+			opts: []Option{WantFailure()},
+		},
+		"stored decline": {
+			old:  wallet{policy: idem.PolicyCache, isEmpty: true}.build,
+			safe: wallet{policy: idem.PolicyRelease, isEmpty: true}.build,
+			opts: []Option{WantFailure()},
+		},
+		"payment that may be declined": {
+			old:  wallet{policy: idem.PolicyCache}.build,
+			safe: wallet{policy: idem.PolicyCache}.build,
+		},
+		"rerun window shortened": {
+			old:  chargingWithin(23 * time.Hour),
+			safe: chargingWithin(time.Hour),
+		},
 		"reconciler's key": {
 			old:      reconciling("a"),
 			broken:   reconciling("b"),
