@@ -67,7 +67,6 @@ func TestHandlerThatStoresOnlyRealDeclinesRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-//nolint:tparallel // Explore runs its subtests one at a time
 func TestRerunWindowRaisesNoAlarmAroundATransaction(t *testing.T) {
 	t.Parallel()
 	b := newFileBank(t)
