@@ -133,7 +133,8 @@ func (f frame) call(ctx context.Context, a action) error {
 		}
 		id := f.begin(s, &a, calledAt)
 		for _, b := range a.body {
-			if funcErr = inner.do(ctx, b, s, id); funcErr != nil {
+			funcErr = inner.do(ctx, b, s, id)
+			if funcErr != nil {
 				return "", funcErr
 			}
 		}

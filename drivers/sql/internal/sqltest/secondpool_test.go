@@ -113,14 +113,14 @@ func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) 
 	testenv.Must(t, err)
 
 	type effect struct {
-		Name string `json:"effect_id"`
+		Name string `json:"effect"`
 	}
 	credit := func(ctx context.Context) error {
 		if got := second.Stats().InUse; got != 1 {
 			t.Errorf("the second pool has %d connections in use, want 1", got)
 		}
 		tx, _ := idemsql.Tx(ctx)
-		return testenv.ErrorOf(tx.NamedExecContext(ctx, "INSERT INTO "+b.table+"_effects (id) VALUES (:effect_id)", effect{Name: "credit"}))
+		return testenv.ErrorOf(tx.NamedExecContext(ctx, "INSERT INTO "+b.table+"_effects (id) VALUES (:effect)", effect{Name: "credit"}))
 	}
 	credits := stores.Operation(t, "credits", store, idem.ExactlyOnce)
 	debitsElsewhere := stores.Operation(t, "debits", setup(t).Store, idem.ExactlyOnce)
