@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270102154000-0412175291b5
+	github.com/idem-go/idem v0.0.0-20270102211619-6e0bd0f458cf
 	github.com/klauspost/compress v1.16.0
 )
 
