@@ -70,6 +70,9 @@ func (p program) withDeclinesAndWindows(seed uint64) program {
 			}
 		case o.guarantee == idem.AtLeastOnce && !o.holds && !o.enlists && !o.has(failsOpen):
 			o.window = []time.Duration{time.Millisecond, soon, soon, time.Hour}[r.IntN(4)]
+			if o.short {
+				o.window = min(o.window, soon/2) // idem refuses a window of more than half the retention
+			}
 		}
 		p.operations[i] = o
 	}
