@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -14,7 +15,7 @@ type caller struct {
 	leave context.CancelFunc
 
 	afterRollback func() // if it is set, it runs before each transaction that follows the call's first one
-	transactions  int
+	transactions  atomic.Int64
 
 	mu       sync.Mutex
 	requests int
@@ -63,8 +64,7 @@ func (c *caller) beginsTransaction() {
 	if c.afterRollback == nil {
 		return
 	}
-	c.transactions++
-	if c.transactions > 1 {
+	if c.transactions.Add(1) > 1 {
 		c.afterRollback()
 	}
 }

@@ -77,8 +77,9 @@ func (p *payout) receiveAnswer(err error) (isFinal bool) {
 
 func (b *bank) deposit(p *payout) {
 	p.notef("  funds arrive")
-	err := idem.Do(b.t.Context(), "deposit of "+p.id, func(ctx context.Context) error { return b.write(ctx, p, depositEntry) }, idem.On(b.ledger))
-	if err != nil {
+	credit := func(ctx context.Context) error { return b.write(ctx, p, depositEntry) }
+	// Deposits can overlap, because afterRollback runs in the driver's goroutine, which the engine leaves behind if it's slow.
+	if err := idem.Do(b.t.Context(), "deposit of "+p.id, credit, idem.On(b.ledger), idem.WithWait(day)); err != nil {
 		b.t.Errorf("cannot deposit for %s: %v", p.id, err)
 	}
 }
