@@ -2,6 +2,7 @@ package compat_test
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -36,7 +37,9 @@ func TestModulesOfTheLastReleaseReplayRequestsWithTheMainModule(t *testing.T) {
 	allstores.Each(t, []testenv.Name{testenv.SQLite, testenv.Mongo, testenv.DynamoDB}, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		scenarios := []string{"exactly once", "sealed", "protobuf", "gateway", "grpc", "grpc status", "connect", "mcp", "watermill", "river", "asynq"}
+		scenarios = append(scenarios, firstWithHolds.additions.scenarios...)
 		want := readFixture(t, lastWithFullFixtures, store).Answers
+		maps.Copy(want, readFixture(t, firstWithHolds, store).Answers)
 		place := newPlace(t, store)
 		first := call[map[string]report](t, mainModuleOnly, "first", place, scenarios...)
 		again := call[map[string]report](t, mainModuleOnly, "again", place, scenarios...)
