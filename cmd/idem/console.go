@@ -24,7 +24,7 @@ func consoleCommand() *cobra.Command {
 reachable only from this machine, and only by someone who knows the address.
 
 With --actions, you can also record what happened to a key, rerun idem.Later jobs, and delete records.`,
-		Example: "  idem console --store postgres://idem@db/idem --actions --results",
+		Example: "  idem console --store postgres://app@db/idem --actions --results",
 		Args:    requireNoArgs,
 	}
 	flags := cmd.Flags()

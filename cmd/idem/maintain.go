@@ -30,7 +30,7 @@ On MongoDB, it creates the collection and its indexes, and shards a new collecti
 
 On DynamoDB, it only checks the table. Create the table yourself, as shown in
 ` + dynamoDBTableGuide,
-		Example: "  idem migrate --store postgres://idem@db/idem --print > idem.sql",
+		Example: "  idem migrate --store postgres://app@db/idem --print > idem.sql",
 		Args:    requireNoArgs,
 	}
 	printOnly := cmd.Flags().Bool("print", false, "print the SQL for every schema version, including those already applied, without running it")
@@ -117,7 +117,7 @@ func purgeCommand() *cobra.Command {
 purge erases those results and expires the steps of abandoned calls, so run it daily. On other stores, your programs
 do some of this as they make calls, so you need purge only if calls are rare or the table keeps growing. You can
 interrupt it at any time.`,
-		Example: "  idem purge --store postgres://idem@db/idem",
+		Example: "  idem purge --store postgres://app@db/idem",
 		Args:    requireNoArgs,
 	}
 	scan := cmd.Flags().Bool("scan", false, "also scan all records to erase expired results that earlier versions of idem stored")
