@@ -20,6 +20,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
@@ -96,9 +97,15 @@ func newServer(ctx context.Context, name, file string, lease time.Duration) (*se
 	if err != nil {
 		return nil, err
 	}
-	s := &server{name: name, finished: make(chan struct{}, 1)}
+	return newServerOn(store, name, lease)
+}
+
+func newServerOn(store driver.Driver, name string, lease time.Duration) (s *server, err error) {
+	s = &server{name: name, finished: make(chan struct{}, 1)}
 	s.send = s.printRequest
 	s.payments, err = idem.New("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(lease),
+		idem.WithRetention(30*24*time.Hour), // longer than anyone retries
+		idem.WithRerunWindow(23*time.Hour),  // an hour less than the provider remembers a key
 		idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) { s.finished <- struct{}{} }}))
 	if err != nil {
 		return nil, err

@@ -33,7 +33,8 @@ type shop struct {
 }
 
 func newShop(store driver.Driver, publish publisher) (*shop, error) {
-	payments, err := idem.New("payments", store, idem.ExactlyOnce)
+	payments, err := idem.New("payments", store, idem.ExactlyOnce,
+		idem.WithRetention(7*24*time.Hour)) // longer than anyone retries
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"net/http"
+	"time"
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
