@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -16,6 +18,7 @@ import (
 	"github.com/idem-go/idem/examples/parallel"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/forgetful"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -26,6 +29,7 @@ var declinedID = invoices[1].ID
 // wrap sets up PayAll as the guide does, and returns a call with a fixed key.
 func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(context.Context) ([]string, error), error) {
 	op, err := idem.New("payouts", store, idem.AtLeastOnce,
+		idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),
 		idem.ReplayableSentinel("declined", parallel.ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return nil, nil, err
@@ -121,5 +125,29 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 		if want := []string{"pay power", "pay rent", "pay rent", "release " + declinedID}; !slices.Equal(bank.requests, want) {
 			t.Errorf("the bank received %q, want %q", bank.requests, want)
 		}
+	})
+}
+
+func TestLateRetryPaysNoInvoiceAgain(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../docs/how-to/use-steps.md")
+	testenv.Must(t, err)
+	if options := "idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),"; !strings.Contains(string(guide), options) {
+		t.Errorf("the guide's operation doesn't have the tested options: %s", options)
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		provider := new(forgetful.Provider)
+		pay := func(_ context.Context, key string, _ parallel.Invoice) (string, error) { return provider.Charge(key) }
+		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: pay})
+		testenv.Must(t, err)
+
+		for _, want := range []error{forgetful.ErrTimeout, idem.ErrOutcomeUnknown} {
+			if _, err := payAll(t.Context()); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+			time.Sleep(forgetful.LateRetry)
+		}
+		provider.WantCharges(t, len(invoices))
 	})
 }

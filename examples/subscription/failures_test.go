@@ -131,7 +131,7 @@ func TestChargeIsNotRepeatedAfterTheProviderHasForgottenItsKey(t *testing.T) {
 		f.failOnce("charge", context.DeadlineExceeded)
 		f.post(t, "ann", "visa", http.StatusServiceUnavailable)
 
-		time.Sleep(24 * time.Hour)
+		time.Sleep(3 * 24 * time.Hour)
 		f.post(t, "ann", "visa", http.StatusServiceUnavailable)
 		f.resume(t)
 		f.want(t, 0, "charge")

@@ -1,0 +1,38 @@
+package endpoint
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/forgetful"
+)
+
+func TestLateRetryInsertsNoSecondPayment(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db := bubbledb.New(t)
+		testenv.Must(t, testenv.ErrorOf(db.ExecContext(t.Context(), "CREATE TABLE payments (id INTEGER PRIMARY KEY, amount BIGINT)")))
+		handler, err := newHandler(t.Context(), db, pay)
+		testenv.Must(t, err)
+
+		for _, delay := range []time.Duration{0, forgetful.LateRetry} {
+			time.Sleep(delay)
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, newRequest(t.Context(), "ann"))
+			if w.Code != http.StatusCreated {
+				t.Errorf("after %v, got the response %d %s, want status 201", delay, w.Code, w.Body)
+			}
+		}
+
+		var payments int
+		testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM payments").Scan(&payments))
+		if payments != 1 {
+			t.Errorf("got %d payments, want 1", payments)
+		}
+	})
+}

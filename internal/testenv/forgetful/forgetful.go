@@ -1,0 +1,64 @@
+// Package forgetful has a payment provider that forgets idempotency keys, for testing late retries in a [testing/synctest] bubble.
+package forgetful
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	// KeyLifetime is how long a [Provider] remembers a key.
+	KeyLifetime = 24 * time.Hour
+
+	// LateRetry is a delay after which the provider has forgotten a key, and so has an operation with the default retention.
+	LateRetry = 3 * 24 * time.Hour
+)
+
+// ErrTimeout is what a caller receives when the provider's reply is lost.
+var ErrTimeout = errors.New("the provider did not respond")
+
+// Provider charges once for each key that it remembers. It loses its first reply, so the first caller receives [ErrTimeout]
+// although the card was charged. The zero value is ready for use, and it's safe for concurrent use.
+type Provider struct {
+	mu      sync.Mutex
+	charges int
+	byKey   map[string]charge
+}
+
+type charge struct {
+	id   string
+	time time.Time
+}
+
+// Charge returns the ID of the key's charge, which is new unless the provider remembers the key.
+func (p *Provider) Charge(key string) (id string, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if earlier, found := p.byKey[key]; found && time.Since(earlier.time) < KeyLifetime {
+		return earlier.id, nil
+	}
+
+	if p.byKey == nil {
+		p.byKey = map[string]charge{}
+	}
+	p.charges++
+	id = "charge-" + strconv.Itoa(p.charges)
+	p.byKey[key] = charge{id: id, time: time.Now()}
+	if p.charges == 1 {
+		return "", ErrTimeout
+	}
+	return id, nil
+}
+
+// WantCharges fails the test unless the provider made that many charges.
+func (p *Provider) WantCharges(tb testing.TB, want int) {
+	tb.Helper()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.charges != want {
+		tb.Errorf("the provider made %d charges, want %d", p.charges, want)
+	}
+}
