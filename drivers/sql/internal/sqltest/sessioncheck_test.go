@@ -214,3 +214,43 @@ func TestSlowCommitIsFoundFromAnotherDatabase(t *testing.T) {
 		t.Errorf("got %v and %d cancel requests, want a success and none", err, w.cancels.Load())
 	}
 }
+
+// Under track_activities=off, the server hides its statements, so the store recognizes its own by the table that they lock.
+func TestWaitingCallIsFoundBesideATableWithTheSameName(t *testing.T) {
+	t.Parallel()
+	own, onPath := newSchema(t), newSchema(t)
+	openWithPath(t, onPath, "records")
+	direct := openWithPath(t, onPath, own+".records")
+	direct.path += "&track_activities=off"
+	b, p := withoutPath.through(t, direct)
+
+	holder := direct.db.MustBegin()
+	holder.MustExec(`LOCK TABLE "` + own + `".records`)
+	w := watchTraffic(p)
+	go func() {
+		w.awaitChecks(1)
+		_ = holder.Rollback()
+	}()
+	if _, err := b.Claim(impatient(t), claimOf("order")); err != nil || w.cancels.Load() > 0 {
+		t.Errorf("got %v and %d cancel requests, want a success and none", err, w.cancels.Load())
+	}
+}
+
+// The check resets the role, and the login itself may have no privileges in the store's schema.
+func TestSessionsAreVisibleToALoginThatNeedsItsRoleForTheSchema(t *testing.T) {
+	t.Parallel()
+	role, login := testenv.UniqueName(), testenv.UniqueName()
+	schema := newSchema(t)
+	admin := openWithPath(t, "", schema+".records")
+	admin.db.MustExec("CREATE ROLE " + role + "; CREATE ROLE " + login + " LOGIN NOINHERIT PASSWORD 'plain' IN ROLE " + role)
+	t.Cleanup(func() { admin.db.MustExec("DROP OWNED BY " + role + "; DROP ROLE " + login + ", " + role) })
+	admin.db.MustExec(`GRANT USAGE ON SCHEMA "` + schema + `" TO ` + role)
+	admin.db.MustExec(`GRANT ALL ON ALL TABLES IN SCHEMA "` + schema + `" TO ` + role)
+
+	address, err := url.Parse(admin.path + "&role=" + role)
+	testenv.Must(t, err)
+	address.User = url.UserPassword(login, "plain")
+	if got := questionWarning(withoutPath.openTable(t, address.String(), admin.table)); got != "" {
+		t.Errorf("got %q, want no warning", got)
+	}
+}
