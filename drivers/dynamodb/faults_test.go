@@ -7,12 +7,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/latecall"
 )
 
 type faults = []dynamo.Fault
@@ -199,5 +201,32 @@ func TestLaggingIndexOnlyDelaysWork(t *testing.T) {
 	tab.proxy.Inject(nil)
 	if got, want := unfinished(t, store, 10), []string{"waiting", "new"}; !slices.Equal(got, want) {
 		t.Errorf("after the index caught up, the poll found %q, want %q", got, want)
+	}
+}
+
+func TestFaultInAnyRequestOfALateCallAllowsNoRun(t *testing.T) {
+	t.Parallel()
+	tab := newTable(t)
+	store := tab.open(t)
+	for row, situation := range latecall.Situations {
+		for _, fault := range testenv.Sample([]dynamo.Fault{dynamo.FailBefore, dynamo.LoseReply}, row) {
+			// The fault lasts until the call returns, because the SDK would hide a single one by resending the request.
+			situation.Check(t, store, func(n int, leave func()) func() bool {
+				var requests atomic.Int64
+				tab.proxy.Inject(func(dynamo.Request) dynamo.Fault {
+					switch sinceFault := requests.Add(1) - int64(n); {
+					case sinceFault < 0:
+						return dynamo.NoFault
+					case sinceFault >= sdkAttempts:
+						leave()
+					}
+					return fault
+				})
+				return func() bool {
+					tab.proxy.Inject(nil)
+					return requests.Load() >= int64(n)
+				}
+			})
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/latecall"
 )
 
 func inBubbleForEachKind(t *testing.T, test func(t *testing.T, b *kvmem.Backend)) {
@@ -116,6 +117,36 @@ func TestAtMostOnceFunctionRunsOnceWhicheverReplyIsLost(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFaultInAnyRequestOfALateCallAllowsNoRun(t *testing.T) {
+	t.Parallel()
+	inBubbleForEachKind(t, func(t *testing.T, b *kvmem.Backend) {
+		t.Helper()
+		for _, fault := range []struct{ arrives, hangs bool }{{}, {arrives: true}, {hangs: true}, {arrives: true, hangs: true}} {
+			var requestsUntilFault atomic.Int64
+			store := withoutSweeps(newStore(t, hooked{b, func(_ call, send func()) error {
+				if requestsUntilFault.Add(-1) != 0 {
+					send()
+					return nil
+				}
+				if fault.hangs {
+					time.Sleep(time.Minute)
+				}
+				if fault.arrives {
+					send()
+				}
+				return errFault
+			}}))
+			for _, situation := range latecall.Situations {
+				situation.Check(t, store, func(n int, _ func()) func() bool {
+					requestsUntilFault.Store(int64(n))
+					return func() bool { return requestsUntilFault.Swap(0) <= 0 }
+				})
+			}
+		}
+		time.Sleep(time.Minute) // the last request that hangs ends
+	})
 }
 
 func TestPausedWriterDoesNotOverwriteALaterRecord(t *testing.T) {

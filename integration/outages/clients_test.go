@@ -75,23 +75,29 @@ const (
 
 func (c client) start(t *testing.T, o siteOptions) *program {
 	t.Helper()
-	p := &program{connections: cmp.Or(o.connections, poolSize)}
+	p, host := c.prepare(t, o)
+	p.relay = newRelay(t, host)
+	c.open(t, p)
+	return p
+}
+
+// prepare returns a program that isn't connected yet, and the address of its server.
+func (c client) prepare(t *testing.T, o siteOptions) (p *program, host string) {
+	t.Helper()
+	p = &program{connections: cmp.Or(o.connections, poolSize)}
 	switch {
 	case onPostgres(c):
 		p.site = newPostgresSite(t, o)
 	case onSQL(c):
 		p.site = newMySQLSite(t, c.server)
 	}
-
 	if p.site != nil {
-		p.relay = newRelay(t, p.site.host)
-	} else {
-		u, err := url.Parse(testenv.Backend(t, c.server))
-		testenv.Must(t, err)
-		p.relay = newRelay(t, u.Host)
+		return p, p.site.host
 	}
-	c.open(t, p)
-	return p
+
+	u, err := url.Parse(testenv.Backend(t, c.server))
+	testenv.Must(t, err)
+	return p, u.Host
 }
 
 // throughRelay returns the URL of a server that is not a SQL server.
