@@ -228,11 +228,16 @@ func TestWaitingCallIsFoundBesideATableWithTheSameName(t *testing.T) {
 	holder.MustExec(`LOCK TABLE "` + own + `".records`)
 	w := watchTraffic(p)
 	go func() {
-		w.awaitChecks(1)
+		w.awaitChecks(2)
 		_ = holder.Rollback()
 	}()
-	if _, err := b.Claim(impatient(t), claimOf("order")); err != nil || w.cancels.Load() > 0 {
-		t.Errorf("got %v and %d cancel requests, want a success and none", err, w.cancels.Load())
+
+	var before, after int
+	testenv.Must(t, b.db.Get(&before, "SELECT pg_backend_pid()"))
+	_, err := b.Claim(impatient(t), claimOf("order"))
+	testenv.Must(t, errors.Join(err, b.db.Get(&after, "SELECT pg_backend_pid()")))
+	if after != before {
+		t.Errorf("the pool's only connection has the process ID %d, want %d as before the call", after, before)
 	}
 }
 
