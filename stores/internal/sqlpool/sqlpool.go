@@ -5,13 +5,12 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"time"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/sockets"
+	"github.com/idem-go/idem/internal/sqldial"
 	"github.com/idem-go/idem/stores"
 )
 
@@ -34,8 +33,7 @@ type Source struct {
 	// Close calls closePools with a time limit. If Close is nil, there's no limit.
 	Close func(closePools func() error) error
 
-	connector      driver.Connector // opens connections outside the pools; nil if the client dials its own sockets
-	watchedSockets sockets.Watched
+	dialer *sqldial.Dialer // nil if the client dials its own sockets
 }
 
 // GreetWait is the usual timeout for [Source.Greet].
@@ -132,7 +130,10 @@ func (s Source) newBoundedPool(size int) (*sql.DB, error) {
 }
 
 func (s Source) storeOptions(o stores.Options) []idemsql.Option {
-	opts := []idemsql.Option{tableOptionWithDialer{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable)), s}}
+	opts := []idemsql.Option{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable))}
+	if s.dialer != nil {
+		opts = append(opts, dialerOption{dialer: s.dialer})
+	}
 	if s.Unprepared {
 		opts = append(opts, idemsql.WithoutPreparedStatements())
 	}
@@ -142,15 +143,14 @@ func (s Source) storeOptions(o stores.Options) []idemsql.Option {
 	return opts
 }
 
-// tableOptionWithDialer wraps the table option so that it also carries the connector and sockets to the store,
-// since package idemsql has no exported option for them.
-type tableOptionWithDialer struct {
-	idemsql.Option
+// dialerOption implements [sqldial.Option].
+type dialerOption struct {
+	idemsql.Option // always nil; embedded only to implement idemsql.Option
 
-	source Source
+	dialer *sqldial.Dialer
 }
 
-// Dialer returns the connector and the sockets. Package idemsql finds the method by a type assertion.
-func (d tableOptionWithDialer) Dialer() (driver.Connector, sockets.Watched) {
-	return d.source.connector, d.source.watchedSockets
-}
+var _ sqldial.Option = dialerOption{}
+
+// Dialer implements [sqldial.Option].
+func (o dialerOption) Dialer() *sqldial.Dialer { return o.dialer }

@@ -2,23 +2,15 @@ package sqlconn
 
 import (
 	"context"
-	sqldriver "database/sql/driver"
 	"time"
 
 	"github.com/idem-go/idem/internal/sockets"
+	"github.com/idem-go/idem/internal/sqldial"
 )
-
-// Dialer opens connections for a store that was opened by URL, which lets the watchdog observe their
-// sockets.
-type Dialer struct {
-	sockets.Watched
-
-	Connector sqldriver.Connector // opens connections outside any pool
-}
 
 // watchSockets alerts the watchdog whenever one of d's sockets waits too long for a reply, even to one of
 // the user's statements.
-func (w *watchdog) watchSockets(d *Dialer) {
+func (w *watchdog) watchSockets(d *sqldial.Dialer) {
 	d.Sockets.Watch(d.AskAfter, func(silent *sockets.Wait) {
 		w.addStalled(context.Background(), &stalledSocket{Wait: silent, dialer: d})
 	})
@@ -29,7 +21,7 @@ func (w *watchdog) watchSockets(d *Dialer) {
 type stalledSocket struct {
 	*sockets.Wait
 
-	dialer *Dialer
+	dialer *sqldial.Dialer
 }
 
 func (s *stalledSocket) isDone() bool { return s.Over() }
