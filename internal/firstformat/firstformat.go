@@ -1,5 +1,8 @@
 // Package firstformat lets stores tell package idem about records in the first format, which used different scopes
 // for the keys of wrapped functions and HTTP routes. See idem.WithFirstFormat.
+//
+// The SQL and Redis drivers implement [Store] and [Judge], and package former asks them. The interfaces aren't in package
+// driver, because no other driver in this repository has records in that format.
 package firstformat
 
 import (
