@@ -20,8 +20,8 @@ import (
 const (
 	// A server's clock can't be moved, so the window and the lease pass in real time. If a slow machine loses a lease or
 	// exceeds a timeout, that's only one more fault, and the same rules apply.
-	window = time.Millisecond
-	lease  = 200 * time.Millisecond
+	window        = time.Millisecond
+	shortestLease = 200 * time.Millisecond
 
 	retention = 30 * 24 * time.Hour
 	cents     = 2000
@@ -91,18 +91,7 @@ type charge struct {
 func (s Situation) prepare(t *testing.T, store driver.Driver) *charge {
 	t.Helper()
 
-	c := &charge{op: newOperation(t, store), key: rand.Text()}
-	if s.crashed {
-		c.op = newOperation(t, crashing(store))
-	}
-	// The client may still be recovering from the previous fault. A claim that failed may have started the window, so use a new key.
-	for errors.Is(c.call(t.Context(), cents), idem.ErrStore) || c.runs.Load() != 1 {
-		testenv.Must(t, t.Context().Err())
-		c.key = rand.Text()
-		c.runs.Store(0)
-	}
-	c.op = newOperation(t, store)
-	c.allowedRuns = 1
+	c := s.runOnce(t, store)
 	time.Sleep(3 * window) // some stores round times to a millisecond
 
 	if s.foundNotRun {
@@ -113,7 +102,31 @@ func (s Situation) prepare(t *testing.T, store driver.Driver) *charge {
 	return c
 }
 
-func newOperation(t *testing.T, store driver.Driver) *idem.Operation {
+// runOnce returns a charge after its first run. A call can fail before that run if the client is still recovering from the
+// previous fault, or if the store is too slow for the lease. Its claim may have started the window, so each try has a new key.
+func (s Situation) runOnce(t *testing.T, store driver.Driver) *charge {
+	t.Helper()
+
+	firstRunsStore := store
+	if s.crashed {
+		firstRunsStore = crashing(store)
+	}
+	for lease := shortestLease; ; {
+		c := &charge{op: newOperation(t, firstRunsStore, lease), key: rand.Text(), allowedRuns: 1}
+		began := time.Now()
+		err := c.call(t.Context(), cents)
+		if c.runs.Load() == 1 {
+			c.op = newOperation(t, store, lease)
+			return c
+		}
+		if !errors.Is(err, idem.ErrStore) && !errors.Is(err, idem.ErrLeaseLost) {
+			t.Fatalf("the first call returned %v without a run", err)
+		}
+		lease = max(lease, 2*time.Since(began))
+	}
+}
+
+func newOperation(t *testing.T, store driver.Driver, lease time.Duration) *idem.Operation {
 	t.Helper()
 
 	op, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithRerunWindow(window), idem.WithRetention(retention),
@@ -158,7 +171,7 @@ var errProviderTimedOut = fmt.Errorf("the provider did not respond: %w", context
 // checkHeld retries the charge until its outcome is unknown. It fails if the function runs too often, or if the record would
 // expire early, after which a retry would run it.
 func (c *charge) checkHeld(ctx context.Context) error {
-	for retry := time.Tick(lease / 10); ; <-retry {
+	for retry := time.Tick(shortestLease / 10); ; <-retry {
 		record, found, err := c.op.Inspect(ctx, c.key)
 		if errors.Is(err, idem.ErrStore) {
 			continue

@@ -8,7 +8,7 @@ import (
 )
 
 // callersPatience is how long a call may retry during an outage. Without a deadline, it could wait a minute for a server.
-const callersPatience = lease / 4
+const callersPatience = shortestLease / 4
 
 // WireFault is a fault on the network between a client and its server.
 type WireFault struct {
