@@ -131,14 +131,14 @@ func TestSagaFindsItsCommitAfterARetryWithAFormerFingerprint(t *testing.T) {
 				ledger := stores.Operation(t, "ledger", allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
 				var debit charge
 				saga := func(ctx context.Context, _ receipt) (receipt, error) {
-					return idem.StepOn(ctx, ledger, "debit", debit.run)
+					return idem.StepOn(ctx, ledger, "debit", debit.Run)
 				}
 
 				_ = callWrapped(t, endsNoClaim{store}, "", saga, comparesAmount)
 				time.Sleep(time.Hour) // the key is no longer reserved for its fingerprint
 				testenv.WantMessage(t, callWrapped(t, store, retries.keyPrefix, timeOutEarly, comparesAmountAndID, retries.opts...), "deadline exceeded")
-				if err := callWrapped(t, store, retries.keyPrefix, saga, comparesAmount, retries.opts...); err != nil || debit.runs.Load() != 1 {
-					t.Errorf("got %v after %d debits, want no error after 1", err, debit.runs.Load())
+				if err := callWrapped(t, store, retries.keyPrefix, saga, comparesAmount, retries.opts...); err != nil || debit.Runs.Load() != 1 {
+					t.Errorf("got %v after %d debits, want no error after 1", err, debit.Runs.Load())
 				}
 			})
 		})
@@ -159,7 +159,7 @@ func TestSagaFindsItsStepAfterARetryWithAFormerFingerprint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := withoutFeatures{stores.Memory(t)}
 		var debit charge
-		saga := func(ctx context.Context, _ receipt) (receipt, error) { return idem.Step(ctx, "debit", debit.run) }
+		saga := func(ctx context.Context, _ receipt) (receipt, error) { return idem.Step(ctx, "debit", debit.Run) }
 		timeOutLate := func(ctx context.Context, r receipt) (receipt, error) {
 			_, _ = saga(ctx, r)
 			return timeOutEarly(ctx, r)
@@ -168,8 +168,8 @@ func TestSagaFindsItsStepAfterARetryWithAFormerFingerprint(t *testing.T) {
 		testenv.WantMessage(t, callWrapped(t, store, "", timeOutLate, comparesAmount), "deadline exceeded")
 		time.Sleep(time.Hour)
 		testenv.WantMessage(t, callWrapped(t, store, "", timeOutEarly, comparesAmountAndID), "deadline exceeded")
-		if err := callWrapped(t, store, "", saga, comparesAmount); err != nil || debit.runs.Load() != 1 {
-			t.Errorf("got %v after %d debits, want no error after 1", err, debit.runs.Load())
+		if err := callWrapped(t, store, "", saga, comparesAmount); err != nil || debit.Runs.Load() != 1 {
+			t.Errorf("got %v after %d debits, want no error after 1", err, debit.Runs.Load())
 		}
 	})
 }

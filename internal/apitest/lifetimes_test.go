@@ -53,10 +53,10 @@ func wantRepeatedOnlyIf[N int | int64](t *testing.T, expired bool, effect string
 	}
 }
 
-// wantCall calls the function with the key "pay-42", and checks the call's error.
-func (c *charge) wantCall(t *testing.T, op *idem.Operation, want error, opts ...idem.ExecuteOption) {
+// wantCall calls c with the key "pay-42", and checks the call's error.
+func wantCall(t *testing.T, c *charge, op *idem.Operation, want error, opts ...idem.ExecuteOption) {
 	t.Helper()
-	if _, err := idem.Execute(t.Context(), "pay-42", c.run, append(opts, idem.On(op))...); !errors.Is(err, want) {
+	if _, err := idem.Execute(t.Context(), "pay-42", c.Run, append(opts, idem.On(op))...); !errors.Is(err, want) {
 		t.Errorf("got %v, want %v", err, want)
 	}
 }
@@ -75,11 +75,11 @@ func TestResultLastsForItsRetention(t *testing.T) {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
 			op, c := newOperation(t, idem.AtLeastOnce, want.opts...), new(charge)
-			c.wantCall(t, op, nil)
+			wantCall(t, c, op, nil)
 
 			time.Sleep(pause)
-			c.wantCall(t, op, nil)
-			wantRepeatedOnlyIf(t, expired, "runs", c.runs.Load())
+			wantCall(t, c, op, nil)
+			wantRepeatedOnlyIf(t, expired, "runs", c.Runs.Load())
 		})
 	}
 }
@@ -93,12 +93,12 @@ func TestStoredFailureLastsForItsRetention(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, c := newOperation(t, idem.AtLeastOnce, want.opts...), &charge{err: idem.Permanent(errDeclined)}
-			c.wantCall(t, op, errDeclined)
+			op, c := newOperation(t, idem.AtLeastOnce, want.opts...), &charge{Err: idem.Permanent(errDeclined)}
+			wantCall(t, c, op, errDeclined)
 
 			time.Sleep(pause)
-			_, _ = idem.Execute(t.Context(), "pay-42", c.run, idem.On(op))
-			wantRepeatedOnlyIf(t, expired, "runs", c.runs.Load())
+			_, _ = idem.Execute(t.Context(), "pay-42", c.Run, idem.On(op))
+			wantRepeatedOnlyIf(t, expired, "runs", c.Runs.Load())
 		})
 	}
 }
@@ -108,11 +108,11 @@ func TestTombstoneLastsForItsDurationAfterTheOutcome(t *testing.T) {
 	aroundLimit(t, "retry", day+week, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
 		op, c := newOperation(t, idem.AtLeastOnce, idem.WithTombstone(week)), new(charge)
-		c.wantCall(t, op, nil)
+		wantCall(t, c, op, nil)
 
 		time.Sleep(pause)
-		c.wantCall(t, op, onlyIf(!expired, idem.ErrKeyExpired))
-		wantRepeatedOnlyIf(t, expired, "runs", c.runs.Load())
+		wantCall(t, c, op, onlyIf(!expired, idem.ErrKeyExpired))
+		wantRepeatedOnlyIf(t, expired, "runs", c.Runs.Load())
 	})
 }
 
@@ -120,12 +120,12 @@ func TestEveryAtMostOnceOutcomeLastsForeverByDefault(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{"result": nil, "failure": idem.Permanent(errDeclined), "unknown": context.DeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {
-			op, c := newOperation(t, idem.AtMostOnce), &charge{err: failure}
-			c.wantCall(t, op, failure)
+			op, c := newOperation(t, idem.AtMostOnce), &charge{Err: failure}
+			wantCall(t, c, op, failure)
 
 			time.Sleep(decade)
-			_, err := idem.Execute(t.Context(), "pay-42", c.run, idem.On(op))
-			if runs := c.runs.Load(); runs != 1 {
+			_, err := idem.Execute(t.Context(), "pay-42", c.Run, idem.On(op))
+			if runs := c.Runs.Load(); runs != 1 {
 				t.Errorf("%s: got %d runs and %v, want 1 run", name, runs, err)
 			}
 		})
@@ -141,13 +141,13 @@ func TestUnknownOutcomeLastsForTheRetentionUnderAtMostOnce(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, c := newOperation(t, idem.AtMostOnce, want.opts...), &charge{err: context.DeadlineExceeded}
-			c.wantCall(t, op, context.DeadlineExceeded)
+			op, c := newOperation(t, idem.AtMostOnce, want.opts...), &charge{Err: context.DeadlineExceeded}
+			wantCall(t, c, op, context.DeadlineExceeded)
 
 			time.Sleep(pause)
-			c.err = nil
-			c.wantCall(t, op, onlyIf(!expired, idem.ErrOutcomeUnknown))
-			wantRepeatedOnlyIf(t, expired, "runs", c.runs.Load())
+			c.Err = nil
+			wantCall(t, c, op, onlyIf(!expired, idem.ErrOutcomeUnknown))
+			wantRepeatedOnlyIf(t, expired, "runs", c.Runs.Load())
 		})
 	}
 }
@@ -171,11 +171,11 @@ func TestFingerprintOfAReleasedCallWithoutStepsLastsTenMinutes(t *testing.T) {
 	aroundLimit(t, "other request", 10*time.Minute, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
 		op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(week))
-		timedOut := charge{err: context.DeadlineExceeded}
-		timedOut.wantCall(t, op, context.DeadlineExceeded, idem.WithFingerprint("alice"))
+		timedOut := charge{Err: context.DeadlineExceeded}
+		wantCall(t, &timedOut, op, context.DeadlineExceeded, idem.WithFingerprint("alice"))
 
 		time.Sleep(pause)
-		new(charge).wantCall(t, op, onlyIf(!expired, idem.ErrMismatch), idem.WithFingerprint("bob"))
+		wantCall(t, new(charge), op, onlyIf(!expired, idem.ErrMismatch), idem.WithFingerprint("bob"))
 	})
 }
 
@@ -209,7 +209,7 @@ type stepCounter struct {
 }
 
 func (s *stepCounter) run(ctx context.Context) error {
-	if _, err := idem.Step(ctx, "charge", s.charge.run); err != nil {
+	if _, err := idem.Step(ctx, "charge", s.charge.Run); err != nil {
 		return err
 	}
 	if err := s.ledger.book(ctx); err != nil {
@@ -218,7 +218,7 @@ func (s *stepCounter) run(ctx context.Context) error {
 	return s.err
 }
 
-// wantCall calls the function with firstCart's key, and checks the call's error.
+// wantCall calls c with firstCart's key, and checks the call's error.
 func (s *stepCounter) wantCall(t *testing.T, op *idem.Operation, want error) {
 	t.Helper()
 	if err := idem.Do(t.Context(), firstCart.ID, s.run, idem.On(op), inCheckout); !errors.Is(err, want) {
@@ -228,7 +228,7 @@ func (s *stepCounter) wantCall(t *testing.T, op *idem.Operation, want error) {
 
 func (s *stepCounter) wantRepeatedOnlyIf(t *testing.T, expired bool) {
 	t.Helper()
-	wantRepeatedOnlyIf(t, expired, "charges", s.charge.runs.Load())
+	wantRepeatedOnlyIf(t, expired, "charges", s.charge.Runs.Load())
 	wantRepeatedOnlyIf(t, expired, "commits", s.ledger.commits)
 }
 

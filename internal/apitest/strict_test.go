@@ -418,7 +418,7 @@ func TestResumedJobInheritsNoScopeFromTheCallerOfResumeOnce(t *testing.T) {
 		var charged charge
 		failure := errBrokerDown
 		pay, err := idem.Later(events, "pay", idem.KeyOf(strings.Clone), func(ctx context.Context, order string) error {
-			_, err := idem.Execute(ctx, order, charged.run, idem.On(events), idem.WithOuterScope())
+			_, err := idem.Execute(ctx, order, charged.Run, idem.On(events), idem.WithOuterScope())
 			return errors.Join(err, failure)
 		}, idem.WithScope("acme"))
 		testenv.Must(t, errors.Join(err, pay(t.Context(), "13"), events.Drain(t.Context())))
@@ -427,8 +427,8 @@ func TestResumedJobInheritsNoScopeFromTheCallerOfResumeOnce(t *testing.T) {
 		time.Sleep(time.Hour)
 		testenv.Must(t, idem.Do(t.Context(), "tick", events.ResumeOnce, idem.On(events), idem.WithScope("scheduler")))
 		job, _, err := events.Inspect(t.Context(), "13", idem.WithScope("pay"), idem.WithScope("acme"))
-		if err != nil || !job.Recorded || charged.runs.Load() != 1 {
-			t.Errorf("got %+v, %v and %d charges, want a finished job and one charge", job, err, charged.runs.Load())
+		if err != nil || !job.Recorded || charged.Runs.Load() != 1 {
+			t.Errorf("got %+v, %v and %d charges, want a finished job and one charge", job, err, charged.Runs.Load())
 		}
 	})
 }
