@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -21,7 +22,8 @@ func TestLateRedriveDoesNotChargeAgain(t *testing.T) {
 	provider.install(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := &service{providerURL: "http://provider.test"}
-		payments := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.WithRetention(retention))
+		payments, err := newPayments(stores.Memory(t))
+		testenv.Must(t, err)
 		o := order{ID: "order-7", Account: troubledAccount, Cents: 500}
 		deliver := func() error {
 			return idem.Do(t.Context(), o.ID, func(ctx context.Context) error { return s.charge(ctx, o) }, idem.On(payments))
