@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270102211619-6e0bd0f458cf
+	github.com/idem-go/idem v0.0.0-20270103031638-b4820463c324
 	github.com/labstack/echo/v5 v5.0.0
 )
 
