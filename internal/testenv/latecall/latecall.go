@@ -1,4 +1,5 @@
-// Package latecall checks that a call after its rerun window stays harmless, whichever of its store requests goes wrong.
+// Package latecall checks that lateness is harmless, both for a call after its rerun window, whichever of its store requests goes wrong,
+// and for a request that reaches the store while the function is running.
 package latecall
 
 import (
