@@ -26,7 +26,7 @@ func newInbox(
 ) *inbox {
 	in := &inbox{deliveries: deliveries, ship: ship}
 	in.jobs = must(idem.New("inbox", store, idem.AtLeastOnce,
-		idem.WithFailureRetention(31*24*time.Hour))) // of dead letters
+		idem.WithRetention(31*24*time.Hour))) // longer than any outage, and than a dead letter waits
 	key := idem.KeyOf(func(j job) string { return j.Key })
 	in.enqueue = must(idem.Later(in.jobs, "process", key, in.process, idem.WithUniqueKeys()))
 	return in
@@ -41,7 +41,8 @@ func (in *inbox) accept(ctx context.Context, e event) error {
 	return in.enqueue(ctx, job{Key: delivery.StepKey("job"), Event: e})
 }
 
-// process is the job handler. It can run more than once.
+// process is the job handler. It can run more than once. If an outage can outlast the other service's memory of a key, give in.jobs
+// a rerun window, or the order can be shipped twice.
 func (in *inbox) process(ctx context.Context, j job) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
