@@ -26,8 +26,8 @@ var invoices = []parallel.Invoice{{ID: "rent", Cents: 900}, {ID: "closed account
 
 var declinedID = invoices[1].ID
 
-// wrap sets up PayAll as the guide does, and returns a call with a fixed key.
-func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(context.Context) ([]string, error), error) {
+// wrap sets up PayAll as the guide does, and returns a function whose key is fixed.
+func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(context.Context, []parallel.Invoice) ([]string, error), error) {
 	op, err := idem.New("payouts", store, idem.AtLeastOnce,
 		idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),
 		idem.ReplayableSentinel("declined", parallel.ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
@@ -39,17 +39,17 @@ func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(contex
 	payAll, err := idem.Wrap(op, "pay all", key, func(ctx context.Context, invoices []parallel.Invoice) ([]string, error) {
 		return parallel.PayAll(ctx, bank, invoices)
 	}, idem.Resumable(), idem.WithInputFingerprint(), idem.WithoutCancel())
-	return op, func(ctx context.Context) ([]string, error) { return payAll(ctx, invoices) }, err
+	return op, payAll, err
 }
 
 func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		payments := map[string]*idemtest.Effect{
-			"rent":  p.Effect("pay rent", idemtest.Keyed()),
-			"power": p.Effect("pay power", idemtest.Keyed()),
+			"rent":  p.Effect("pay rent", idemtest.KeyedFor(24*time.Hour)),
+			"power": p.Effect("pay power", idemtest.KeyedFor(24*time.Hour)),
 		}
-		release := p.Effect("release", idemtest.Keyed()) // fails the test if it happens for a second invoice
+		release := p.Effect("release", idemtest.KeyedFor(24*time.Hour)) // fails the test if it happens for a second invoice
 
 		var invoiceOfKey sync.Map // an effect sees only its own keys, so it can't notice that two invoices share one
 
@@ -67,8 +67,8 @@ func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 		})
 		p.Must(err)
 		p.Resume(op)
-		return idemtest.Func(payAll)
-	})
+		return idemtest.Func(func(ctx context.Context) ([]string, error) { return payAll(ctx, invoices) })
+	}, idemtest.WithLateRetry(72*time.Hour))
 }
 
 // slowBank declines one invoice immediately, and takes a second to respond for the others. It loses its first response for the rent.
@@ -113,10 +113,10 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: bank.pay, Release: bank.release})
 		testenv.Must(t, err)
 
-		if _, err := payAll(t.Context()); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, parallel.ErrDeclined) {
+		if _, err := payAll(t.Context(), invoices); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, parallel.ErrDeclined) {
 			t.Errorf("the first call returned %v, want only the timeout", err)
 		}
-		declined, err := payAll(t.Context())
+		declined, err := payAll(t.Context(), invoices)
 		if want := []string{declinedID}; err != nil || !slices.Equal(declined, want) {
 			t.Errorf("the retry returned %q, %v; want %q", declined, err, want)
 		}
@@ -143,11 +143,32 @@ func TestLateRetryPaysNoInvoiceAgain(t *testing.T) {
 		testenv.Must(t, err)
 
 		for _, want := range []error{forgetful.ErrTimeout, idem.ErrOutcomeUnknown} {
-			if _, err := payAll(t.Context()); !errors.Is(err, want) {
+			if _, err := payAll(t.Context(), invoices); !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 			time.Sleep(forgetful.LateRetry)
 		}
 		provider.WantCharges(t, len(invoices))
+	})
+}
+
+func TestChangedInvoiceNeverReceivesAnEarlierPayment(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		provider := new(forgetful.Provider)
+		pay := func(_ context.Context, key string, _ parallel.Invoice) (string, error) { return provider.Charge(key) }
+		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: pay})
+		testenv.Must(t, err)
+
+		for _, request := range []struct {
+			cents int64
+			want  error
+		}{{900, forgetful.ErrTimeout}, {1900, idem.ErrMismatch}, {900, nil}} {
+			if _, err := payAll(t.Context(), []parallel.Invoice{{ID: "rent", Cents: request.cents}}); !errors.Is(err, request.want) {
+				t.Errorf("for %d cents, got %v, want %v", request.cents, err, request.want)
+			}
+			time.Sleep(time.Hour) // longer than a fingerprint alone reserves the key
+		}
+		provider.WantCharges(t, 1)
 	})
 }

@@ -27,6 +27,10 @@ func TestConcurrentOrdersOnTwoServersEachHaveTheirOwnCharge(t *testing.T) {
 			}
 			return request, nil
 		}
+		s.charge = func(ctx context.Context, key string, o Order) (Receipt, error) {
+			id, err := s.send(ctx, "charge", key, fmt.Sprintf("charges %d cents for %s", o.Cents, o.ID))
+			return Receipt{ID: id, Cents: o.Cents}, err
+		}
 		servers[i] = s
 	}
 

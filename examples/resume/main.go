@@ -33,8 +33,17 @@ type Order struct {
 	Cents int
 }
 
+// Receipt is what the provider reports about a charge.
+type Receipt struct {
+	ID    string
+	Cents int
+}
+
+var errEarlierCharge = errors.New("the card was charged for an earlier version of the order")
+
 // server is one of the two payment servers.
 type server struct {
+	charge   func(ctx context.Context, key string, o Order) (Receipt, error)
 	send     func(ctx context.Context, service, key, request string) (id string, err error)
 	name     string
 	payments *idem.Operation
@@ -102,6 +111,7 @@ func newServer(ctx context.Context, name, file string, lease time.Duration) (*se
 
 func newServerOn(store driver.Driver, name string, lease time.Duration) (s *server, err error) {
 	s = &server{name: name, finished: make(chan struct{}, 1)}
+	s.charge = s.printCharge
 	s.send = s.printRequest
 	s.payments, err = idem.New("payments", store, idem.AtLeastOnce, idem.WithLeaseTTL(lease),
 		idem.WithRetention(30*24*time.Hour), // longer than anyone retries
@@ -110,26 +120,36 @@ func newServerOn(store driver.Driver, name string, lease time.Duration) (s *serv
 	if err != nil {
 		return nil, err
 	}
-	s.payOnce, err = idem.Wrap(s.payments, "pay", idem.KeyOf(func(o Order) string { return o.ID }), s.pay, idem.Resumable())
+	s.payOnce, err = idem.Wrap(s.payments, "pay", idem.KeyOf(func(o Order) string { return o.ID }), s.pay,
+		idem.Resumable(), idem.WithInputFingerprint())
 	return s, err
 }
 
 // pay has three steps. If it runs again, idem skips the ones that already finished.
 func (s *server) pay(ctx context.Context, o Order) (string, error) {
-	charge, err := s.step(ctx, "charge", fmt.Sprintf("charges %d cents for %s", o.Cents, o.ID))
+	receipt, err := idem.Step(ctx, "charge", func(ctx context.Context) (Receipt, error) {
+		attempt, _ := idem.FromContext(ctx)
+		return s.charge(ctx, attempt.StepKey("send"), o)
+	})
 	if err != nil {
 		return "", err
 	}
+	// If the order was edited after a timeout, the provider may return the first charge. The order then stays pending until someone
+	// refunds that charge or collects the difference.
+	if receipt.Cents != o.Cents {
+		return "", errEarlierCharge
+	}
+
 	if s.name == "server 1" {
 		die()
 	}
-	if _, err := s.step(ctx, "order", fmt.Sprintf("creates %s, which was paid with %s", o.ID, charge)); err != nil {
+	if _, err := s.step(ctx, "order", fmt.Sprintf("creates %s, which was paid with %s", o.ID, receipt.ID)); err != nil {
 		return "", err
 	}
 	if _, err := s.step(ctx, "mail", "mails the receipt"); err != nil {
 		return "", err
 	}
-	return "paid with " + charge, nil
+	return "paid with " + receipt.ID, nil
 }
 
 // step sends a request to a service. It includes a key because a step runs again if the process crashes
@@ -139,6 +159,12 @@ func (s *server) step(ctx context.Context, service, request string) (string, err
 		attempt, _ := idem.FromContext(ctx)
 		return s.send(ctx, service, attempt.StepKey("send"), request)
 	})
+}
+
+// printCharge stands for the payment provider.
+func (s *server) printCharge(_ context.Context, _ string, o Order) (Receipt, error) {
+	s.sayf("charges %d cents for %s", o.Cents, o.ID)
+	return Receipt{ID: "ch_1", Cents: o.Cents}, nil
 }
 
 // printRequest stands for the other services.

@@ -48,7 +48,7 @@ func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.O
 			return "", ErrDeclined
 		}
 		return payment.ID, nil
-	})
+	}, idem.WithInputFingerprint()) // or a request for another amount would receive the first one's payment
 	return &service{payouts: payouts, payOut: payOut}, err
 }
 

@@ -165,6 +165,21 @@ func TestRerunFinishesAfterACrashAtAnyPoint(t *testing.T) {
 	}
 }
 
+func TestRequestForAnotherAmountNeverReceivesASettledPayment(t *testing.T) {
+	t.Parallel()
+	duringIncident(t, func(t *testing.T, in *incident) {
+		t.Helper()
+		testenv.Must(t, testenv.ErrorOf(in.settler(t).Settle(t.Context(), in.bank.export())))
+
+		edited := in.requests[0] // the provider paid this one
+		edited.Cents += 1000
+		if id, err := in.payOut(t.Context(), edited); !errors.Is(err, idem.ErrMismatch) {
+			t.Errorf("got %q and %v, want ErrMismatch", id, err)
+		}
+		in.wantAllSettled(t)
+	})
+}
+
 // failingResolver is a store whose Resolve fails after a number of successes.
 type failingResolver struct {
 	driver.Driver
