@@ -33,8 +33,7 @@ func New(tb testing.TB) *sql.DB {
 
 // Open opens an SQLite file until the end of the test. In a bubble, time passes for idem's statements when the test sleeps.
 //
-// Outside of a bubble, the database keeps its own clock. The driver needs a clock that shows the same time during a whole
-// statement, and the clock of Go does that only in a bubble.
+// Outside of a bubble, the database keeps its own clock.
 func Open(tb testing.TB, file string) *sql.DB {
 	tb.Helper()
 	dsn := idemsql.SQLiteDSN(file)
