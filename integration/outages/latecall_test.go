@@ -28,3 +28,20 @@ func TestFaultInAnyRequestOfALateCallAllowsNoRun(t *testing.T) {
 		})
 	}
 }
+
+func TestLateRequestFreesNoRunningKey(t *testing.T) {
+	t.Parallel()
+	for i, c := range clients {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			p, host := c.prepare(t, siteOptions{})
+			network := latecall.NewNetwork(t, host)
+			p.relay = newRelay(t, network.Addr)
+			c.open(t, p)
+
+			for _, claimant := range testenv.Sample(latecall.Claimants, i) {
+				t.Run(claimant.Name, func(t *testing.T) { claimant.CheckLateRequests(t, p.store, network, latecall.BrokenConnection) })
+			}
+		})
+	}
+}
