@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/examples/bank/db"
@@ -50,9 +51,20 @@ func (d database) emptied() idemtest.Option {
 	})
 }
 
+// payoutsMatchPayments checks that the books show what the provider paid. A retry after the rerun window leaves the payout to an
+// operator, and its money may stay reserved until then.
+func (d database) payoutsMatchPayments(ctx context.Context) idemtest.Option {
+	return idemtest.WithCheck(func(end idemtest.End) error {
+		if got, err := d.totals(ctx); err != nil || end.Unknown && got == (totals{debited: 1}) {
+			return err
+		}
+		return d.audit(ctx, 0, end.Effects["payment"])
+	})
+}
+
 // simulated returns a bank whose broker and cache are effects. The event is declared with the given options.
 func simulated(p *idemtest.Process, pay func(context.Context, string, order) error, event ...idemtest.EffectOption) *bank {
-	send := p.Effect("event", append(event, idemtest.Keyed())...)
+	send := p.Effect("event", append(event, idemtest.KeyedFor(7*24*time.Hour))...) // how long consumers remember a key
 	drop := p.Effect("drop", idemtest.After(), idemtest.MayRepeat(), idemtest.MayRemain(), idemtest.Optional())
 
 	b := newBank(p.Store(), outside{
@@ -74,20 +86,20 @@ func TestTransferSurvivesEveryFault(t *testing.T) {
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, nil, idemtest.After())
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
-	}, d.emptied(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
+	}, d.emptied(), idemtest.WithLateRetry(lateRetry), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
 }
 
 func TestPayoutSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		payment := p.Effect("payment", idemtest.Keyed())
+		payment := p.Effect("payment", idemtest.KeyedFor(24*time.Hour))
 		b := simulated(p, func(ctx context.Context, key string, _ order) error {
 			_, err := payment.Do(ctx, key)
 			return err
 		}, idemtest.After("payment"))
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
-	}, d.emptied(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 0, 1) }))
+	}, d.emptied(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }
 
 func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
@@ -96,5 +108,5 @@ func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, func(context.Context, string, order) error { return errDeclined })
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
-	}, d.emptied(), idemtest.WantFailure(), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 0, 0) }))
+	}, d.emptied(), idemtest.WantFailure(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }

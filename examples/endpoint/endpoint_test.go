@@ -169,7 +169,7 @@ func exploreWantingOneRow(t *testing.T, build func(*idemtest.Process) idemtest.C
 		return store
 	})
 	oneRow := idemtest.WithCheck(func(idemtest.End) error { return allstores.WantRows(db, "payments", 1) })
-	idemtest.Explore(t, build, emptyStore, oneRow)
+	idemtest.Explore(t, build, emptyStore, oneRow, idemtest.WithLateRetry(72*time.Hour))
 }
 
 // newPostgresSchema creates a schema with an empty payments table, and drops it after the test.

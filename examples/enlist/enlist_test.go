@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
@@ -191,7 +192,7 @@ func exploreWantingOneRow(t *testing.T, build func(*idemtest.Process, service) i
 		return s.store
 	})
 	oneRow := idemtest.WithCheck(func(idemtest.End) error { return allstores.WantRows(s.store.DB(), "payments", 1) })
-	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call { return build(p, s) }, emptyStore, oneRow)
+	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call { return build(p, s) }, emptyStore, oneRow, idemtest.WithLateRetry(72*time.Hour))
 }
 
 func newSQLiteService(tb testing.TB) service {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -61,7 +62,7 @@ func TestOrderFollowsTheRules(t *testing.T) {
 				checkout, err := newCheckout(p.Store(), service{db: p.DB(s.db), store: s.store})
 				p.Must(err)
 				return idemtest.Do(func(ctx context.Context) error { return checkout.payOrder(ctx, "ann", "order-7", 500) })
-			}, append(c.opts, newStore, checkBalance)...)
+			}, append(c.opts, newStore, checkBalance, idemtest.WithLateRetry(365*24*time.Hour))...)
 		})
 	}
 }

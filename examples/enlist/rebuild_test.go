@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemtest"
@@ -54,7 +55,7 @@ func TestRebuiltResponseFollowsTheRules(t *testing.T) {
 	t.Parallel()
 	exploreWantingOneRow(t, func(p *idemtest.Process, s service) idemtest.Call {
 		s.db = p.DB(s.db)
-		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, idem.WithOwnTransaction())
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, idem.WithOwnTransaction(), idem.WithRetention(7*24*time.Hour))
 		p.Must(err)
 		protect, err := idemhttp.New(payments, idemhttp.WithPrincipal(customerOf), rebuildLostResponse(func(w http.ResponseWriter, r *http.Request) bool {
 			var id, amount int64

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	_ "modernc.org/sqlite"
 
@@ -43,8 +44,8 @@ func TestPaymentIsBookedAndAnnouncedOnceAfterEveryFault(t *testing.T) {
 	})
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		// The event must follow the commit, and consumers recognize it by its ID.
-		event := p.Effect("event", idemtest.After(), idemtest.Keyed())
+		// The event must follow the commit, and consumers remember its ID for a week.
+		event := p.Effect("event", idemtest.After(), idemtest.KeyedFor(7*24*time.Hour))
 		s, err := newShop(p.Store(), func(ctx context.Context, eventID string, _ payment) error {
 			_, err := event.Do(ctx, eventID)
 			return err
@@ -56,7 +57,7 @@ func TestPaymentIsBookedAndAnnouncedOnceAfterEveryFault(t *testing.T) {
 		request.Header.Set("X-Customer", "ann")
 		request.Header.Set("Idempotency-Key", "order-7")
 		return idemtest.HTTP(s.handler, request)
-	}, emptyStore, rowForEachEvent)
+	}, emptyStore, rowForEachEvent, idemtest.WithLateRetry(72*time.Hour))
 }
 
 func must(tb testing.TB, err error) {

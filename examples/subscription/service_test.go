@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	_ "modernc.org/sqlite"
 
@@ -28,7 +29,8 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 	rowForEachCharge := idemtest.WithCheck(func(end idemtest.End) error {
 		var rows int
 		err := db.QueryRowContext(t.Context(), "SELECT count(*) FROM subscriptions").Scan(&rows)
-		if err == nil && rows != end.Effects["charge"] {
+		awaitsOperator := end.Unknown && rows == 0 // the retry arrived after the rerun window
+		if err == nil && rows != end.Effects["charge"] && !awaitsOperator {
 			return fmt.Errorf("got %d subscriptions, want %d", rows, end.Effects["charge"])
 		}
 		return err
@@ -47,11 +49,11 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 		request.Header.Set("X-Customer", "ann")
 		request.Header.Set("Idempotency-Key", "order-7")
 		return idemtest.HTTP(http.HandlerFunc(s.postSubscription), request)
-	}, emptyStore, rowForEachCharge, earlierVersions)
+	}, emptyStore, rowForEachCharge, idemtest.WithLateRetry(72*time.Hour), earlierVersions)
 }
 
 func simulatedProviders(p *idemtest.Process) providers {
-	charges := p.Effect("charge", idemtest.Keyed())
+	charges := p.Effect("charge", idemtest.KeyedFor(24*time.Hour))    // how long the provider remembers a key
 	mails := p.Effect("mail", idemtest.After(), idemtest.MayRepeat()) // must follow the commit
 	return providers{
 		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) {

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/gofiber/fiber/v2"
 	"github.com/gofiber/fiber/v2/middleware/adaptor"
@@ -18,8 +19,8 @@ import (
 func TestFiberChargesOnce(t *testing.T) {
 	t.Parallel()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		charge := p.Effect("charge", idemtest.Keyed())
-		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce)
+		charge := p.Effect("charge", idemtest.KeyedFor(24*time.Hour))
+		payments, err := idem.New("payments", p.Store(), idem.AtLeastOnce, idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour))
 		p.Must(err)
 		protect, err := idemhttp.New(payments, idemhttp.WithoutPrincipal())
 		p.Must(err)
@@ -37,5 +38,5 @@ func TestFiberChargesOnce(t *testing.T) {
 		request := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody)
 		request.Header.Set("Idempotency-Key", "order-7")
 		return idemtest.HTTP(adaptor.FiberApp(app), request)
-	})
+	}, idemtest.WithLateRetry(72*time.Hour))
 }
