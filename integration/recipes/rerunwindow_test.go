@@ -63,7 +63,9 @@ func TestLateRetryChargesAgainUnlessTheSwitchFromAtMostOnceTakesOneDeployment(t 
 	holdingWithoutARecord := func(p *process) endpoint {
 		return executeOn(p.ordersOp(idem.WithFailurePolicy(idem.PolicyHold)), func(ctx context.Context, order string) (string, error) {
 			attempt, _ := idem.FromContext(ctx)
-			attempt.DoNotRecord()
+			if err := attempt.DoNotRecord(); err != nil {
+				return "", err
+			}
 			return p.fulfill(ctx, order)
 		})
 	}
