@@ -134,8 +134,8 @@ func (s *server) pay(ctx context.Context, o Order) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// If the order was edited after a timeout, the provider may return the first charge. The order then stays pending until someone
-	// refunds that charge or collects the difference.
+	// If the order was edited after a timeout, the provider may return the first charge. No retry can fix that, so someone has to
+	// refund that charge or collect the difference. They must not settle the key as succeeded before then, which would skip this check.
 	if receipt.Cents != o.Cents {
 		return "", errEarlierCharge
 	}

@@ -34,6 +34,7 @@ func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.O
 	}
 
 	key := idem.KeyOf(func(p Payout) string { return idem.JoinKey(p.Tenant, p.Key) })
+	// Without the fingerprint, a request for another amount would receive the first one's payment.
 	payOut, err := idem.Wrap(payouts, payoutFunc, key, func(ctx context.Context, p Payout) (string, error) {
 		attempt, _ := idem.FromContext(ctx)
 		reference := attempt.StepKey(payoutPurpose)
@@ -48,7 +49,7 @@ func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.O
 			return "", ErrDeclined
 		}
 		return payment.ID, nil
-	}, idem.WithInputFingerprint()) // or a request for another amount would receive the first one's payment
+	}, idem.WithInputFingerprint())
 	return &service{payouts: payouts, payOut: payOut}, err
 }
 
