@@ -23,6 +23,7 @@ func TestOwnerFormsAreRecognizedByTheirShape(t *testing.T) {
 		"call with outer scope": {func(d string) string { return owner.Call(d, true) }, []string{process, long}},
 		"step":                  {func(d string) string { return owner.Step(owner.Call(d, false)) }, []string{process, long, ""}},
 		"step with outer scope": {func(d string) string { return owner.Step(owner.Call(d, true)) }, []string{process}},
+		"requeued job":          {func(string) string { return owner.RequeuedJob }, []string{process}},
 		"job":                   {func(string) string { return owner.Job }, []string{process}},
 		"former key":            {func(string) string { return owner.FormerKeyMarker }, []string{process}},
 		"merged key":            {func(string) string { return owner.MergedKeyMarker }, []string{process}},
