@@ -15,8 +15,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// endlessLease never expires or needs a renewal during a test, so only a late request can free a key.
-const endlessLease = time.Hour
+const (
+	// endlessLease never expires or needs a renewal during a test, so only a late request can free a key.
+	endlessLease = time.Hour
+	// hangLimit ends the retries of a key that stays blocked, so that the test can report which requests led to that.
+	hangLimit = 5 * time.Minute
+)
 
 // Claimant is a kind of call that must have its key to itself.
 type Claimant struct {
@@ -82,7 +86,7 @@ func (c Claimant) checkLateRequest(t *testing.T, store driver.Driver, network *N
 	// If the call fails, its late request must be just as harmless to a retry. That retry may have to wait for a revocation.
 	err := c.call(t.Context(), op, key, pay)
 	network.spareLaterRequests(i)
-	for runs == 0 && (errors.Is(err, idem.ErrStore) || foundKeyRunning(err)) {
+	for began := time.Now(); runs == 0 && (errors.Is(err, idem.ErrStore) || foundKeyRunning(err)) && time.Since(began) < hangLimit; {
 		time.Sleep(time.Millisecond)
 		err = c.call(t.Context(), op, key, pay)
 	}
@@ -143,8 +147,8 @@ func (c Claimant) call(ctx context.Context, op *idem.Operation, key string, work
 
 // callUntilAnswered repeats a call while the client is still recovering from a broken connection.
 func callUntilAnswered(call func() error) error {
-	for {
-		if err := call(); !errors.Is(err, idem.ErrStore) {
+	for began := time.Now(); ; {
+		if err := call(); !errors.Is(err, idem.ErrStore) || time.Since(began) >= hangLimit {
 			return err
 		}
 		time.Sleep(time.Millisecond)
