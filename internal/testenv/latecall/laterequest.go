@@ -170,15 +170,15 @@ func (s *impatientStore) Claim(ctx context.Context, p driver.ClaimParams) (drive
 	defer cancel()
 
 	var res driver.ClaimResult
-	returned := make(chan error, 1)
+	var err error
+	returned := make(chan struct{})
 	go func() {
-		var err error
+		defer close(returned)
 		res, err = s.Driver.Claim(ctx, p)
-		returned <- err
 	}()
 
 	select {
-	case err := <-returned:
+	case <-returned:
 		return res, err
 	case <-s.hung:
 		s.abandoned.Go(func() { <-returned })
