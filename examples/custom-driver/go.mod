@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270103031638-b4820463c324
-	github.com/idem-go/idem/conformance/histories v0.0.0-20270103031638-b4820463c324
+	github.com/idem-go/idem v0.0.0-20270103140002-094c8a8a18d6
+	github.com/idem-go/idem/conformance/histories v0.0.0-20270103140002-094c8a8a18d6
 	go.etcd.io/bbolt v1.5.0
 )
 
