@@ -33,11 +33,12 @@ var (
 
 // lateStores are the stores that idemtest's own tests don't cover.
 var lateStores = []struct {
-	name   string
-	open   func(*testing.T) driver.Driver
-	isSlow bool // only `make test-all` tries more than the first program
+	name    string
+	open    func(*testing.T) driver.Driver
+	lacksTx bool
+	isSlow  bool // only `make test-all` tries more than the first program
 }{
-	{name: "kv", open: openKV},
+	{name: "kv", open: openKV, lacksTx: true},
 	{name: "pgx", open: openPgxStore},
 	{name: "MongoDB", open: openMongo},
 	{name: "DynamoDB", open: openDynamoDB, isSlow: true},
@@ -152,16 +153,12 @@ func TestLateRetryEndsAsOnTheDefaultStore(t *testing.T) {
 	testenv.SkipUnlessMore(t, "it tries each late retry on each store")
 	for _, s := range lateStores {
 		for i, program := range latePrograms {
-			if s.isSlow && i > 0 && !testenv.All() {
+			if program.needsTx && s.lacksTx || s.isSlow && i > 0 && !testenv.All() {
 				continue
 			}
 			t.Run(program.name+" on "+s.name, func(t *testing.T) {
 				t.Parallel()
 				store := s.open(t)
-				if program.needsTx && !store.Capabilities().Guarantees.Has(driver.ExactlyOnce) {
-					t.Skip("the store has no transactions")
-				}
-
 				got := program.endings(t, idemtest.WithStore(func(testing.TB) driver.Driver { return store }))
 				if want := program.endings(t); !reflect.DeepEqual(got, want) {
 					t.Errorf("got the endings %+v, want %+v", got, want)
