@@ -59,6 +59,8 @@ func (db *database) prepareTxStatements(ctx context.Context, p *pool) error {
 		return err
 	}
 	defer c.Release()
+	watch := p.conns.WatchIfExhausted()
+	defer watch.Stop()
 
 	for _, id := range [...]stmt.ID{stmt.ClaimInTx, stmt.ReadInTx, stmt.ClaimExisting, stmt.Complete} {
 		t := db.table
