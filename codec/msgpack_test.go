@@ -25,6 +25,34 @@ type mapper struct{ m map[string]string }
 func (m *mapper) EncodeMsgpack(e *msgpack.Encoder) error { return e.Encode(m.m) }
 func (m *mapper) DecodeMsgpack(d *msgpack.Decoder) error { return d.Decode(&m.m) }
 
+// withDefault sets a pointer before it decodes, as a type might for records that predate the field.
+type withDefault struct{ Limit *int }
+
+func (w *withDefault) EncodeMsgpack(e *msgpack.Encoder) error {
+	return e.Encode(struct{ Limit *int }{w.Limit})
+}
+
+func (w *withDefault) DecodeMsgpack(d *msgpack.Decoder) error {
+	limit := 100
+	stored := struct{ Limit *int }{&limit}
+	err := d.Decode(&stored)
+	w.Limit = stored.Limit
+	return err
+}
+
+// msgpack 5.4.0 panics here, so go.mod must require a later version.
+func TestOwnDecoderCanReadNilIntoAPointerThatIsSet(t *testing.T) {
+	t.Parallel()
+	stored, err := codec.MessagePack().Append(nil, &withDefault{})
+	if want := "\x81\xa5Limit\xc0"; err != nil || string(stored) != want {
+		t.Fatalf("stored %q, %v; want %q", stored, err, want)
+	}
+	var got withDefault
+	if err := codec.MessagePack().Decode(stored, &got); err != nil || got.Limit != nil {
+		t.Errorf("got %+v, %v; want no limit", got, err)
+	}
+}
+
 // targets returns the values into which hostile bytes are decoded.
 func targets() []any {
 	return []any{

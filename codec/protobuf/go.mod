@@ -7,7 +7,7 @@ require github.com/idem-go/idem v0.0.0-20270103142022-574212952125
 require google.golang.org/protobuf v1.33.0
 
 require (
-	github.com/vmihailenco/msgpack/v5 v5.4.0 // indirect
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
 )
 
