@@ -301,6 +301,38 @@ func TestDeadLetterIsNotLostIfTheStoreFailsHalfWay(t *testing.T) {
 	o.wantSent(1)
 }
 
+// releaseless stands for an operator's process that crashes between a claim and its release.
+type releaseless struct{ driver.Driver }
+
+func (r releaseless) Unwrap() driver.Driver { return r.Driver }
+
+func (releaseless) Release(context.Context, driver.ReleaseParams) (driver.ReleaseResult, error) {
+	return driver.ReleaseResult{}, driver.ErrUnknown
+}
+
+func TestOperatorCanRepeatARetryThatStoppedAfterItsClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o := newOutbox(t, stores.Memory(t), idem.WithDeadLetterInput())
+		o.call("e", idem.Permanent(errNoTopic))
+		crashing := admin.New(releaseless{o.driver}, func(context.Context, admin.Change) {})
+		if err := crashing.Retry(t.Context(), o.show("e"), byAnn); !errors.Is(err, driver.ErrUnknown) {
+			t.Fatalf("got %v, want ErrUnknown", err)
+		}
+		if r := o.show("e"); r.Status != admin.Running || r.Owner != "idem.Retry" {
+			t.Errorf("the job is %s and belongs to %q, want running and idem.Retry", r.Status, r.Owner)
+		}
+
+		time.Sleep(time.Minute)
+		if r := o.show("e"); r.Status != admin.Waiting || !r.OnlyCopy() || r.Call.Input == nil {
+			t.Errorf("after the retry's lease, got %+v, want a waiting job with its input", r)
+		}
+		o.retry("e")
+		o.resume(nil)
+		o.wantSent(1)
+	})
+}
+
 func TestForgettingOrEndingACallErasesItsErrorAndInput(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, stores.Memory(t), idem.WithDeadLetterInput())
