@@ -1,0 +1,121 @@
+package main
+
+// Copy this file beside shop.go, and pass newShop stripeCharger{client: stripe.NewClient(secretKey)}.charge.
+// It was tested only against a mock, so try it in a Stripe sandbox before you take payments.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/stripe/stripe-go/v85"
+)
+
+const (
+	// Stripe rejects a retry whose parameters changed, so don't change the currency while any order is pending.
+	stripeCurrency = "usd"
+
+	// challengeTimeout is how long a customer has for 3-D Secure. Keep it well below rerunWindow.
+	challengeTimeout = 15 * time.Minute
+)
+
+// challengeError means that the customer must complete 3-D Secure. Have their browser pass ClientSecret to
+// stripe.handleNextAction, and then repeat the click, whether or not they passed.
+type challengeError struct{ ClientSecret string }
+
+func (*challengeError) Error() string { return "the payment is waiting for 3-D Secure" }
+
+// stripeCharger charges cards through Stripe's PaymentIntents.
+type stripeCharger struct{ client *stripe.Client }
+
+// charge is a chargeFunc. Its card is a PaymentMethod's ID, and it returns the PaymentIntent's ID.
+func (s stripeCharger) charge(ctx context.Context, key, card string, cents int64) (string, error) {
+	// No run sends such a request, so nothing was charged.
+	if card == "" || cents <= 0 {
+		return "", &DeclinedError{Code: "missing_card_or_amount"}
+	}
+
+	params := &stripe.PaymentIntentCreateParams{
+		Amount:             stripe.Int64(cents),
+		Currency:           stripe.String(stripeCurrency),
+		PaymentMethod:      stripe.String(card),
+		PaymentMethodTypes: stripe.StringSlice([]string{"card"}), // other types can redirect the customer, or take days
+		Confirm:            stripe.Bool(true),
+		UseStripeSDK:       stripe.Bool(true),
+		Metadata:           map[string]string{"idempotency_key": key}, // to find the payment after Stripe forgets its key
+	}
+	params.SetIdempotencyKey(key)
+	intent, err := s.client.V1PaymentIntents.Create(ctx, params)
+
+	var refusal *stripe.Error
+	switch {
+	case errors.As(err, &refusal) && provesNoCharge(refusal):
+		return "", &DeclinedError{Code: cmp.Or(string(refusal.DeclineCode), string(refusal.Code), string(refusal.Type))}
+	case err != nil:
+		return "", withoutClientSecret(err)
+	case intent.Status == stripe.PaymentIntentStatusSucceeded:
+		return intent.ID, nil
+	}
+
+	// Stripe replays its first response unchanged, even after the payment ends, so this status may be out of date.
+	return s.followUp(ctx, intent.ID)
+}
+
+// followUp returns the current result of a payment that didn't succeed immediately, and cancels it if it failed or was abandoned.
+func (s stripeCharger) followUp(ctx context.Context, id string) (string, error) {
+	intent, err := s.client.V1PaymentIntents.Retrieve(ctx, id, nil)
+	if err != nil {
+		return "", withoutClientSecret(err)
+	}
+
+	failed := intent.Status == stripe.PaymentIntentStatusRequiresPaymentMethod
+	abandoned := intent.Status == stripe.PaymentIntentStatusRequiresAction && time.Since(time.Unix(intent.Created, 0)) > challengeTimeout
+	if failed || abandoned {
+		// The customer's browser has the client secret, so they can pay until the PaymentIntent is canceled. If they
+		// just did, this request fails, and the next run finds the payment.
+		intent, err = s.client.V1PaymentIntents.Cancel(ctx, id, nil)
+		if err != nil {
+			return "", withoutClientSecret(err)
+		}
+	}
+
+	switch intent.Status {
+	case stripe.PaymentIntentStatusSucceeded:
+		return id, nil
+	case stripe.PaymentIntentStatusCanceled:
+		return "", &DeclinedError{Code: "canceled"}
+	case stripe.PaymentIntentStatusRequiresAction:
+		return "", &challengeError{ClientSecret: intent.ClientSecret}
+	default:
+		return "", fmt.Errorf("payment %s is unfinished, with the status %s", id, intent.Status)
+	}
+}
+
+// provesNoCharge reports whether Stripe's refusal to create a payment applies to every request with the same key.
+func provesNoCharge(refusal *stripe.Error) bool {
+	if refusal.Type == stripe.ErrorTypeCard {
+		return true
+	}
+	if refusal.Type != stripe.ErrorTypeInvalidRequest || refusal.HTTPStatusCode != http.StatusBadRequest {
+		return false
+	}
+	if refusal.Code == stripe.ErrorCodeAmountTooSmall || refusal.Code == stripe.ErrorCodeAmountTooLarge {
+		return true
+	}
+
+	// Stripe sends some 400s before it looks at the key, so they can follow a charge. A replayed one is the key's only
+	// result, as when the PaymentMethod was already used.
+	return refusal.LastResponse.Header.Get("Idempotent-Replayed") == "true"
+}
+
+// withoutClientSecret removes the PaymentIntent from Stripe's error, whose message would otherwise put its secret in your logs.
+func withoutClientSecret(err error) error {
+	var refusal *stripe.Error
+	if errors.As(err, &refusal) {
+		refusal.PaymentIntent = nil
+	}
+	return err
+}

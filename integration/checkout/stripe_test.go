@@ -1,0 +1,253 @@
+package main
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func TestShopIsACopyOfTheExample(t *testing.T) {
+	t.Parallel()
+	original, err := os.ReadFile("../../examples/checkout/shop.go")
+	testenv.Must(t, err)
+	copied, err := os.ReadFile("shop.go")
+	testenv.Must(t, err)
+	if !bytes.Equal(copied, original) {
+		t.Error("shop.go differs from the example; run cp examples/checkout/shop.go integration/checkout")
+	}
+}
+
+func TestSuccessPaysTheOrder(t *testing.T) {
+	t.Parallel()
+	withShop(t, func(f *fixture) {
+		f.click(goodCard)
+		f.click(goodCard + "#2")
+		f.want("paid", "900 on good")
+	})
+}
+
+func TestDeclineLetsTheCustomerEditAndUseAnotherCard(t *testing.T) {
+	t.Parallel()
+	withShop(t, func(f *fixture) {
+		f.click(emptyCard)
+		f.want("declined")
+		testenv.Must(f.t, f.shop.edit(f.t.Context(), orderID, 1900))
+		f.click(goodCard)
+		f.want("paid", "1900 on good")
+	})
+}
+
+func TestInterruptedRequestEndsWithItsOwnCard(t *testing.T) {
+	t.Parallel()
+	for name, fault := range map[string]fault{"lost reply": replyIsLost, "still running": stillRunning, "arrives late": arrivesLate} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withShop(t, func(f *fixture) {
+				f.clickWithFault(goodCard, fault)
+				f.click(goodCard + "#2")
+				f.stripe.catchUp()
+				f.runJobAfter(time.Minute)
+				f.want("paid", "900 on good")
+			})
+			withShop(t, func(f *fixture) {
+				f.clickWithFault(emptyCard, fault)
+				f.click(goodCard)
+				f.stripe.catchUp()
+				f.runJobAfter(time.Minute)
+				f.want("declined")
+			})
+		})
+	}
+}
+
+func TestCompletedChallengePaysTheOrder(t *testing.T) {
+	t.Parallel()
+	withShop(t, func(f *fixture) {
+		for range 2 {
+			_, err := f.shop.pay(f.t.Context(), orderID, 1, challengedCard)
+			if challenge, ok := errors.AsType[*challengeError](err); !ok || challenge.ClientSecret != "pi_1"+secretSuffix {
+				f.t.Errorf("pay returned %v, want a challenge with the first payment's secret", err)
+			}
+		}
+		f.runJobAfter(challengeTimeout - time.Minute)
+		f.want("pending")
+
+		f.stripe.moveOn(challengedCard, "succeeded")
+		f.click(challengedCard)
+		f.want("paid", "900 on challenged")
+	})
+}
+
+func TestChallengeThatWasCompletedLongAgoPaysTheOrder(t *testing.T) {
+	t.Parallel()
+	withShop(t, func(f *fixture) {
+		f.click(challengedCard)
+		f.stripe.moveOn(challengedCard, "succeeded")
+		f.runJobAfter(time.Hour)
+		f.want("paid", "900 on challenged")
+	})
+}
+
+func TestFailedOrAbandonedChallengeCannotBePaidAfterItsDecline(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		status string
+		pause  time.Duration
+	}{
+		"failed":    {"requires_payment_method", time.Minute},
+		"abandoned": {"requires_action", challengeTimeout + time.Minute},
+		"canceled":  {"canceled", time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withShop(t, func(f *fixture) {
+				f.click(challengedCard)
+				f.stripe.moveOn(challengedCard, c.status)
+				f.runJobAfter(c.pause)
+				f.want("declined")
+
+				f.click(goodCard)
+				f.stripe.moveOn(challengedCard, "succeeded") // in a tab that still has the client secret
+				f.want("paid", "900 on good")
+			})
+		})
+	}
+}
+
+func TestPaymentThatGoesThroughDuringItsCancellationIsNotADecline(t *testing.T) {
+	t.Parallel()
+	for _, status := range []string{"succeeded", "processing"} {
+		withShop(t, func(f *fixture) {
+			f.click(challengedCard)
+			f.stripe.update(func() { f.stripe.beforeCancel = func(intent *mockIntent) { intent.Status = status } })
+			f.runJobAfter(challengeTimeout + time.Minute)
+			f.stripe.moveOn(challengedCard, "succeeded")
+			f.click(goodCard)
+			f.want("paid", "900 on challenged")
+		})
+	}
+}
+
+func TestProcessingPaymentFreezesTheOrderUntilItEnds(t *testing.T) {
+	t.Parallel()
+	for end, card := range map[string]string{"succeeded": processingCard, "requires_payment_method": goodCard} {
+		withShop(t, func(f *fixture) {
+			f.click(processingCard)
+			f.runJobAfter(time.Hour)
+			f.click(goodCard)
+			f.want("pending")
+
+			f.stripe.moveOn(processingCard, end)
+			f.runJobAfter(time.Minute)
+			f.click(goodCard)
+			f.want("paid", "900 on "+card)
+		})
+	}
+}
+
+func TestRefusalAfterALostReplyIsNotADecline(t *testing.T) {
+	t.Parallel()
+	for name, refusal := range map[string]*mockResponse{
+		"400":                invalidRequest(http.StatusBadRequest, "parameter_unknown"),
+		"401":                invalidRequest(http.StatusUnauthorized, ""),
+		"429":                invalidRequest(http.StatusTooManyRequests, "rate_limit"),
+		"changed parameters": failure(http.StatusBadRequest, "idempotency_error", "", nil),
+		"a proxy's page":     {status: http.StatusBadGateway, body: []byte("<html>")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withShop(t, func(f *fixture) {
+				f.clickWithFault(goodCard, replyIsLost)
+				f.stripe.update(func() { f.stripe.refusal = refusal })
+				f.runJobAfter(time.Minute)
+				f.want("pending", "900 on good")
+
+				f.stripe.update(func() { f.stripe.refusal = nil })
+				f.runJobAfter(time.Minute)
+				f.want("paid", "900 on good")
+			})
+		})
+	}
+}
+
+func TestRequestThatCanNeverBeValidUnfreezesTheOrder(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		card  string
+		cents int64
+	}{
+		"no card":   {"", 900},
+		"no amount": {goodCard, 0},
+		"too small": {goodCard, 49},
+		"too large": {goodCard, 100_000_000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withShop(t, func(f *fixture) {
+				testenv.Must(f.t, f.shop.edit(f.t.Context(), orderID, c.cents))
+				f.click(c.card)
+				f.want("declined")
+			})
+		})
+	}
+}
+
+func TestReplayed400UnfreezesTheOrder(t *testing.T) {
+	t.Parallel()
+	withShop(t, func(f *fixture) {
+		f.click(emptyCard)
+		f.click(emptyCard) // Stripe refuses a PaymentMethod that was already used
+		f.want("pending")
+		f.runJobAfter(time.Minute)
+		f.want("declined")
+	})
+}
+
+// See "Settle an order that stays pending" in build-a-checkout.md.
+func TestOrderThatOutlastsTheWindowStaysFrozenUntilItIsSettled(t *testing.T) {
+	t.Parallel()
+	for card, wantCharged := range map[string]string{chargedThen500: chargedThen500, notChargedThen500: goodCard, processingCard: processingCard} {
+		t.Run(card, func(t *testing.T) {
+			t.Parallel()
+			withShop(t, func(f *fixture) {
+				f.click(card)
+				for _, pause := range []time.Duration{time.Minute, 22 * time.Hour, 3 * 24 * time.Hour} {
+					f.runJobAfter(pause)
+					f.click(goodCard)
+					if status := f.order().Status; status != "pending" {
+						f.t.Fatalf("after another %v, the order is %s, want pending", pause, status)
+					}
+				}
+
+				f.stripe.moveOn(processingCard, "succeeded")
+				f.stripe.moveOn(notChargedThen500, "canceled")
+				f.settleFromMetadata()
+				f.runJobAfter(time.Minute)
+				f.click(goodCard)
+				f.want("paid", "900 on "+wantCharged)
+			})
+		})
+	}
+}
+
+func (f *fixture) settleFromMetadata() {
+	f.t.Helper()
+	for unknown, err := range f.shop.payments.Unknown(f.t.Context()) {
+		testenv.Must(f.t, err)
+		found := f.stripe.payments(func(intent *mockIntent) bool { return intent.Metadata["idempotency_key"] == unknown.StepKey("charge") })
+		if len(found) != 1 {
+			f.t.Fatalf("the search found %+v, want one payment", found)
+		}
+		outcome := idem.Failed(errors.New("not charged"))
+		if isCharge(&found[0]) {
+			outcome = idem.Succeeded(found[0].ID)
+		}
+		testenv.Must(f.t, testenv.ErrorOf(unknown.Resolve(f.t.Context(), outcome)))
+	}
+}
