@@ -14,7 +14,9 @@ import (
 
 // ofNotes are scenarios in which the checkout stores what 5e5d2ed does not know: the last error of a call of Later, and the
 // input of a dead letter.
-var ofNotes = map[string]scenario{"calls with notes": callsWithNotes, "retried dead letter": retriedDeadLetter}
+var ofNotes = map[string]scenario{
+	"calls with notes": callsWithNotes, "retried dead letter": retriedDeadLetter, "half-retried dead letter": halfRetriedDeadLetter,
+}
 
 const eventsWithNotes = "events with notes"
 

@@ -11,3 +11,5 @@ import (
 func keepingDeadLetters() []idem.OperationOption { return nil }
 
 func retriedDeadLetter(context.Context, *play) string { return "this version keeps no dead letters" }
+
+var halfRetriedDeadLetter = retriedDeadLetter
