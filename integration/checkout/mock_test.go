@@ -57,6 +57,7 @@ type mockStripe struct {
 	beforeCancel func(*mockIntent) // changes the status, to win a race with that request
 }
 
+//nolint:tagliatelle // Stripe's names
 type mockIntent struct {
 	ID           string            `json:"id"`
 	Amount       int64             `json:"amount"`
