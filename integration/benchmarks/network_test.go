@@ -19,6 +19,16 @@ func delayed(b *testing.B, dsn string, trip time.Duration) string {
 	if trip == 0 {
 		return dsn
 	}
+	return proxied(b, dsn, func(client, server net.Conn) {
+		go forward(server, client, trip/2)
+		go forward(client, server, trip/2)
+	})
+}
+
+// proxied returns an address (or data source name) that leads to the same server through a proxy. link starts copying data
+// between each client and the server.
+func proxied(b *testing.B, dsn string, link func(client, server net.Conn)) string {
+	b.Helper()
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
 	server := address.FindString(dsn)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -35,8 +45,7 @@ func delayed(b *testing.B, dsn string, trip time.Duration) string {
 				_ = client.Close()
 				continue
 			}
-			go forward(conn, client, trip/2)
-			go forward(client, conn, trip/2)
+			link(client, conn)
 		}
 	}()
 	return address.ReplaceAllString(dsn, l.Addr().String())

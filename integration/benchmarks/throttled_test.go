@@ -1,0 +1,97 @@
+package benchmarks_test
+
+import (
+	"bytes"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+	"github.com/redis/rueidis"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// The stores in this file are limited by injected latency rather than by the CPU, so their capacity is known.
+const (
+	throttledConnections = 2
+	throttledTrip        = 100 * time.Millisecond
+	throttledScriptTime  = throttledTrip / throttledConnections // gives Redis the same capacity as the SQL servers
+
+	// throttledCapacity is how many calls with a rerun window the stores can serve per second without batches.
+	// Each takes three round trips.
+	throttledCapacity = float64(time.Second) / float64(3*throttledScriptTime)
+)
+
+var throttledStores = []struct {
+	name string
+	open func(*testing.B) driver.Driver
+}{
+	{"postgres", func(b *testing.B) driver.Driver {
+		b.Helper()
+		return openThrottledSQL(b, "pgx", testenv.Postgres)
+	}},
+	{"mysql", func(b *testing.B) driver.Driver {
+		b.Helper()
+		return openThrottledSQL(b, "mysql", testenv.MySQL)
+	}},
+	{"redis", openThrottledRedis},
+}
+
+func openThrottledSQL(b *testing.B, client string, backend testenv.Name) driver.Driver {
+	b.Helper()
+	dsn := testenv.Backend(b, backend)
+	table := connectServer(b, client, dsn).table
+
+	db := sqlx.MustOpen(client, delayed(b, dsn, throttledTrip))
+	b.Cleanup(func() { _ = db.Close() })
+	db.SetMaxOpenConns(throttledConnections)
+	db.SetMaxIdleConns(throttledConnections)
+	store, err := idemsql.New(b.Context(), db, idemsql.WithTable(table))
+	testenv.Must(b, err)
+	return store
+}
+
+// openThrottledRedis makes each script take time, one after another. A slow network alone wouldn't limit Redis, because
+// rueidis pipelines its commands.
+func openThrottledRedis(b *testing.B) driver.Driver {
+	b.Helper()
+	prefix := openRedis(b, idem.AtLeastOnce, 0).run // its records are deleted afterward
+
+	var busy sync.Mutex
+	address := proxied(b, strings.TrimPrefix(testenv.Backend(b, testenv.Redis), "redis://"), func(client, server net.Conn) {
+		go forward(client, server, 0)
+		go forwardScripts(server, client, &busy)
+	})
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{address}})
+	testenv.Must(b, err)
+	b.Cleanup(client.Close)
+	store, err := idemredis.New(client, idemredis.WithPrefix(prefix))
+	testenv.Must(b, err)
+	return store
+}
+
+// forwardScripts copies a client's commands to Redis, and holds busy for as long as their scripts are meant to take.
+// Like Redis, it reads up to 16 KiB from one connection before it serves the next.
+func forwardScripts(server, client net.Conn, busy *sync.Mutex) {
+	defer server.Close()
+	commands := make([]byte, 16<<10)
+	for {
+		n, err := client.Read(commands)
+		if err != nil {
+			return
+		}
+		busy.Lock()
+		sleepUntil(time.Now().Add(time.Duration(bytes.Count(commands[:n], []byte("EVALSHA"))) * throttledScriptTime))
+		busy.Unlock()
+		if _, err := server.Write(commands[:n]); err != nil {
+			return
+		}
+	}
+}
