@@ -37,15 +37,15 @@ func halfRetriedDeadLetter(ctx context.Context, p *play) string {
 		return nil
 	}))
 
+	store := admin.New(failingReleases{p.store}, nil)
+	key := admin.KeyOf(admin.Name{Operation: p.name, Scopes: []string{"announce", "idem.Later"}, Key: p.key})
 	if p.first {
 		check(errors.Join(announce(ctx, event{p.key, 700}), op.Drain(ctx)))
-		store := admin.New(failingReleases{p.store}, nil)
-		dead := value(store.Show(ctx, admin.KeyOf(admin.Name{Operation: p.name, Scopes: []string{"announce", "idem.Later"}, Key: p.key})))
+		dead := value(store.Show(ctx, key))
 		return describe(dead.Status, store.Retry(ctx, dead, admin.Reason{Who: "ann", Why: "test"}))
 	}
 
-	record, _, err := op.Inspect(ctx, p.key, idem.WithScope("announce"))
-	check(err)
+	record := value(store.Show(ctx, key))
 	enqueued := describe("stored", announce(ctx, event{p.key, 700}))
 	check(op.Drain(ctx))
 	return fmt.Sprintf("owned by %s; %s; sent %v", record.Owner, enqueued, runs)
