@@ -179,9 +179,11 @@ func TestBusyPoolIsNotReportedIfNoRequestWaitsLong(t *testing.T) {
 				// These requests overlap, so one is always waiting, but each leaves in time.
 				unblock = block(t, s.testStore)
 				for i := range 20 {
-					ctx, cancel := context.WithTimeout(t.Context(), justUnderLongWait)
-					defer cancel()
-					go func() { _, _ = s.Claim(ctx, claimOf(strconv.Itoa(i))) }()
+					go func() {
+						ctx, cancel := context.WithTimeout(t.Context(), justUnderLongWait)
+						defer cancel()
+						_, _ = s.Claim(ctx, claimOf(strconv.Itoa(i)))
+					}()
 					time.Sleep(time.Second)
 				}
 				time.Sleep(time.Minute)
