@@ -2,7 +2,7 @@ package sqlconn
 
 // A MySQL session can lose its prepared statements and stay open, and the client never prepares them again. The session may then
 // give their IDs to new statements, so sending an old ID can run one of the application's writes without any error. Because
-// sessions usually lose their statements together, one loss makes the store distrust every connection that it used before.
+// sessions usually lose their statements together, one loss makes the store distrust every connection that it borrowed before.
 
 // RecordStatementLoss notes that a session lost its prepared statements. A [Conn] does that by itself, so call it only after a
 // request on one of the application's connections.

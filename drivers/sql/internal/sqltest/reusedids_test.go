@@ -166,3 +166,29 @@ func TestUnpreparedStoreIsSafeFromALossThatNoRequestReports(t *testing.T) {
 		f.direct.mustClaim(claimOf("during"), driver.DecisionCompleted)
 	})
 }
+
+// A joined call leaves statements on a connection that the store never borrowed, so that connection looks new after the loss.
+func TestTransactionUsesNoStatementThatAJoinedCallPreparedBeforeALoss(t *testing.T) {
+	t.Parallel()
+	onForgetfulStores(t, func(t *testing.T, f *forgetfulStore) {
+		t.Helper()
+		ctx := t.Context()
+		f.db.SetMaxOpenConns(2)
+		reserveConn := func() *sql.Conn {
+			conn, err := f.db.Conn(ctx)
+			testenv.Must(t, err)
+			return conn
+		}
+		testenv.Must(t, f.inOwnTx(ctx, f.write("before")))
+		borrowed := reserveConn()
+		testenv.Must(t, f.inJoinedTx(ctx, f.write("before")))
+		onlyJoined := reserveConn()
+		testenv.Must(t, borrowed.Close())
+
+		f.loseStatements()
+		testenv.Must(t, f.inOwnTx(ctx, f.write("finds the loss")))
+		testenv.Must(t, f.takeStatementIDs(ctx, onlyJoined.PrepareContext))
+		testenv.Must(t, onlyJoined.Close())
+		f.wantNoStrayWrite(t, f.inOwnTx(ctx, f.write("paid")))
+	})
+}
