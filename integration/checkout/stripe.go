@@ -104,6 +104,8 @@ func provesNoCharge(refusal *stripe.Error) bool {
 	if refusal.Type != stripe.ErrorTypeInvalidRequest || refusal.HTTPStatusCode != http.StatusBadRequest {
 		return false
 	}
+	// No retry of such an amount can succeed either. The exception is a total right at Stripe's minimum in a currency that it
+	// converts, because the exchange rate can change between retries, so keep such totals well above the minimum.
 	if refusal.Code == stripe.ErrorCodeAmountTooSmall || refusal.Code == stripe.ErrorCodeAmountTooLarge {
 		return true
 	}
