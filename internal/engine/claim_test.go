@@ -2,7 +2,9 @@ package engine_test
 
 import (
 	"context"
+	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -122,4 +124,81 @@ func TestStoreFailureHasAReadableMessage(t *testing.T) {
 			t.Errorf("got %q, want no formatting errors", e)
 		}
 	})
+}
+
+func TestClaimIsResentAfterABriefFault(t *testing.T) {
+	t.Parallel()
+	for name, faults := range map[string][]spy.Hook{
+		"conflict":                {refusing(driver.ErrConflict)},
+		"timeouts, then an error": {unanswered, unanswered, spy.Fails},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store := spy.New(t)
+				store.ClaimHooks = faults
+				testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtMostOnce), succeed))
+			})
+		})
+	}
+}
+
+func TestClaimThatMayHaveBeenGrantedIsReleasedWhateverItsLastError(t *testing.T) {
+	t.Parallel()
+	unknownAndBusy := func(_ context.Context, claim func() error) error {
+		return errors.Join(claim(), driver.ErrUnknown, driver.ErrBusy)
+	}
+	for name, faults := range map[string][]spy.Hook{
+		"lost, then refused": {spy.Loses, refusing(driver.ErrBusy)},
+		"unknown and busy":   slices.Repeat([]spy.Hook{unknownAndBusy}, 3),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				remote, local := spy.New(t), spy.New(t)
+				remote.ClaimHooks, local.ClaimHooks = faults, faults
+				for _, store := range []driver.Driver{remote, ephemeral{local}} {
+					op := operationOn(t, store, idem.AtMostOnce)
+					wantError(t, call(t.Context(), op, forbidden(t)), idem.ErrStore)
+					testenv.Must(t, call(t.Context(), op, succeed))
+				}
+			})
+		})
+	}
+}
+
+// The reply to a granted claim has the record's earlier fingerprint.
+func TestGrantedClaimIsNotTakenForAMismatch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, old := spy.New(t), idem.WithFingerprint("old")
+		op := operationOn(t, store, idem.AtLeastOnce)
+		failWithOldFingerprint := func() {
+			wantMatch(t, call(t.Context(), op, returning(io.EOF), old), io.EOF)
+			time.Sleep(time.Hour)
+		}
+
+		failWithOldFingerprint()
+		store.ClaimHooks = []spy.Hook{repliesAfter(time.Second + time.Millisecond)}
+		wantError(t, call(timeoutAfter(t, time.Second), op, forbidden(t), idem.WithFingerprint("new")), idem.ErrStore)
+
+		time.Sleep(time.Hour)
+		failWithOldFingerprint()
+		runs := 0
+		testenv.Must(t, call(t.Context(), op, func(ctx context.Context) error {
+			runs++
+			return attemptOf(ctx).DoNotRecord()
+		}, idem.WithFingerprint("new"), idem.WithFormerFingerprint(func() idem.ExecuteOption { return old })))
+		wantEqual(t, "runs", runs, 1)
+	})
+}
+
+func TestUnprotectedRunNamesItsOwner(t *testing.T) {
+	t.Parallel()
+	store := spy.New(t)
+	store.ClaimHooks = []spy.Hook{refusing(driver.ErrBusy)}
+	op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen(), idem.WithOwner(func(context.Context) string { return "worker 2" }))
+	res, err := idem.ExecuteResult(t.Context(), "pay-42", new(charge).run, idem.On(op))
+	testenv.Must(t, err)
+	wantEqual(t, "Owner", res.Owner, "worker 2")
 }

@@ -125,13 +125,19 @@ func TestCommitThatRejectsTheWritesIsNotAStoreFailure(t *testing.T) {
 
 func TestDeclinedCommitReturnsTheFunctionsErrorWithoutItsResult(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		op := operationOn(t, newDatabase(t, txFault{rollbackErr: &errs.DeclinedError{Err: errDeclined}}), idem.ExactlyOnce)
-		res, err := idem.ExecuteResult(t.Context(), "pay-42", new(charge).run, idem.On(op))
-		wantEqual(t, "error", err, errDeclined)
-		wantEqual(t, "Ran", res.Ran, true)
-		wantEqual(t, "result", res.Value, receipt{})
-	})
+	declined, refused := txFault{rollbackErr: &errs.DeclinedError{Err: errDeclined}}, txFault{rollbackErr: errDeclined}
+	for _, row := range []struct {
+		fault  txFault
+		policy idem.FailurePolicy
+	}{{declined, idem.PolicyRelease}, {declined, idem.PolicyCache}, {refused, idem.PolicyCache}} {
+		synctest.Test(t, func(t *testing.T) {
+			op := operationOn(t, newDatabase(t, row.fault), idem.ExactlyOnce, idem.WithFailurePolicy(row.policy))
+			res, err := idem.ExecuteResult(t.Context(), "pay-42", new(charge).run, idem.On(op))
+			wantEqual(t, "error", err, errDeclined)
+			wantEqual(t, "Ran", res.Ran, true)
+			wantEqual(t, "result", res.Value, receipt{})
+		})
+	}
 }
 
 func TestFunctionThatCommitsIdemsTransactionDoesNotRunAgain(t *testing.T) {
@@ -191,7 +197,8 @@ func TestDuplicateInTheSameProcessDoesNotBeginATransaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		op := operationOn(t, newDatabase(t), idem.ExactlyOnce)
-		first := startCall(t.Context(), op, sleeping(3*idem.DefaultMaxLease))
+		first := startCall(t.Context(), op, sleeping(3*idem.DefaultMaxLease), idem.WithFingerprint(500))
+		wantError(t, call(t.Context(), op, forbidden(t), idem.WithFingerprint(900)), idem.ErrMismatch)
 		time.Sleep(2 * idem.DefaultMaxLease)
 		wantEqual(t, "LeaseLeft", idemError(t, call(t.Context(), op, forbidden(t)), idem.ErrInProgress).LeaseLeft, 0)
 		testenv.Must(t, call(t.Context(), op, forbidden(t), idem.WithWait(2*idem.DefaultMaxLease)))
@@ -231,5 +238,24 @@ func TestRetriesOutlastABriefConflict(t *testing.T) {
 			}
 			return nil
 		}))
+	})
+}
+
+func TestConflictIsNotRetriedOnceTheCallerHasLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db := newDatabase(t, conflict)
+		err := call(timeoutAfter(t, time.Second), operationOn(t, db, idem.ExactlyOnce), sleeping(time.Minute))
+		wantError(t, err, idem.ErrStore)
+		synctest.Wait()
+		wantEqual(t, "transactions", db.transactions.Load(), 1)
+	})
+}
+
+func TestCallerIsToldWhenToRetryAfterEndlessConflicts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		err := call(t.Context(), operationOn(t, newDatabase(t), idem.ExactlyOnce), returning(driver.ErrConflict))
+		wantEqual(t, "RetryAfter", idemError(t, err, idem.ErrStore).RetryAfter, time.Second)
 	})
 }

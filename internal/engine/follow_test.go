@@ -83,6 +83,7 @@ func TestDuplicateStopsWaitingOnTime(t *testing.T) {
 				wantMatch(t, err, row.want)
 				wantEqual(t, "time waited", time.Since(began), soon)
 				wantEqual(t, "LeaseLeft", idemError(t, err, idem.ErrInProgress).LeaseLeft, row.leaseLeft)
+				wantEqual(t, "RetryAfter", idemError(t, err, idem.ErrInProgress).RetryAfter, time.Second)
 				seen.want(t, idem.NoticeWaiting, row.notices)
 				testenv.Must(t, <-first)
 			})

@@ -53,9 +53,9 @@ func TestGivingUpMakesTheOutcomeUnknownWithoutFeatureCorrect(t *testing.T) {
 func TestGivingUpMakesTheOutcomeUnknownEvenIfTheRecordCannotBeResolved(t *testing.T) {
 	t.Parallel()
 	for _, hasResolver := range []bool{false, true} {
-		store := newMemory(t)
+		store := spy.New(t)
 		found := &driver.UnfinishedKey{Record: storeJob(t, store), Input: []byte("input")}
-		var d driver.Driver = minimalDriver{store}
+		var d driver.Driver = minimalDriver{olderDriver{store, driver.FeatureReconcile}}
 		if hasResolver {
 			d = store
 			found.State = 0 // how a driver lists an expired record

@@ -108,3 +108,11 @@ func TestFailureIsReturnedIfTheDriverCannotResume(t *testing.T) {
 		wantMatch(t, err, errUndeclared)
 	})
 }
+
+func TestTakeoverCastsDoubtOnAFailureEvenIfNoEarlierAttemptWasCounted(t *testing.T) {
+	t.Parallel()
+	store := &editedReplies{spy.New(t), func(r *driver.ClaimResult) { r.TookOver = true }}
+	op := lenientOperationOn(t, store, idem.AtLeastOnce)
+	wantMatch(t, call(t.Context(), op, returning(errUndeclared)), errUndeclared)
+	wantEqual(t, "state", recordOf(t, op).State, driver.StateReleased)
+}

@@ -89,3 +89,27 @@ func TestRecordsOfARolledBackStepAreNotKeptForTheWholeRetentionPeriod(t *testing
 		wantRecordsAfter(engine.StepRetention, 0)
 	})
 }
+
+func TestExpectedRetryKeepsAnOldKeyOnlyIfItsStepsLastAsLong(t *testing.T) {
+	t.Parallel()
+	const gap = 2 * engine.StepRetention
+	for _, keepsSteps := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newMemory(t)
+			op := operationOn(t, store, idem.AtLeastOnce)
+			if !keepsSteps {
+				op = operationOn(t, minimalDriver{store}, idem.AtLeastOnce)
+			}
+			for began := time.Now(); time.Since(began) <= gap; {
+				_ = call(t.Context(), op, returning(io.EOF))
+				time.Sleep(engine.StepRetention / 2)
+			}
+			_ = call(t.Context(), op, func(ctx context.Context) error {
+				engine.FromContext(ctx).ExpectRetry(gap)
+				return io.EOF
+			})
+			time.Sleep(gap - time.Hour)
+			wantEqual(t, "the key is kept", recordOf(t, operationOn(t, store, idem.AtLeastOnce)).Attempt > 0, keepsSteps)
+		})
+	}
+}

@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"context"
+	"net"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -21,13 +23,34 @@ import (
 // pooled is a store whose client has idle connections that are dead. It closes one when a request on it has timed out.
 type pooled struct {
 	*spy.Driver
+	traits.Holder
 
+	hang func(context.Context) error // waits on a dead connection until the client closes it
 	dead atomic.Int64
 }
 
-func newPooled(t *testing.T) *pooled {
+// poolClient describes when a client gives up on a dead connection.
+type poolClient struct {
+	traits traits.Traits
+	hang   func(context.Context) error
+}
+
+func hangUntilDeadline(ctx context.Context) error {
+	deadline, _ := ctx.Deadline()
+	time.Sleep(time.Until(deadline))
+	return context.DeadlineExceeded
+}
+
+func hangUntilReadTimeout(ctx context.Context) error {
+	if !wait.Sleep(ctx, 900*time.Millisecond) {
+		return ctx.Err()
+	}
+	return &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
+}
+
+func newPooled(t *testing.T, client poolClient) *pooled {
 	t.Helper()
-	p := &pooled{Driver: spy.New(t)}
+	p := &pooled{Driver: spy.New(t), Holder: traits.Hold(client.traits), hang: client.hang}
 	p.Set(&p.RenewHook, p.send)
 	p.Set(&p.CompleteHook, p.send)
 	return p
@@ -35,8 +58,7 @@ func newPooled(t *testing.T) *pooled {
 
 func (p *pooled) send(ctx context.Context, do func() error) error {
 	if p.dead.Add(-1) >= 0 {
-		<-ctx.Done()
-		return ctx.Err()
+		return p.hang(ctx)
 	}
 	return do()
 }
@@ -47,12 +69,26 @@ func (p *pooled) Inspect(ctx context.Context, _ driver.InspectParams) (driver.In
 
 func TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie(t *testing.T) {
 	t.Parallel()
+	for name, client := range map[string]poolClient{
+		"closed when canceled":     {hang: hangUntilCanceled},
+		"closed at the deadline":   {traits.Traits{NeedsDeadline: true, SharesConnections: true}, hangUntilDeadline},
+		"closed by a read timeout": {hang: hangUntilReadTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkLeaseIsKept(t, client)
+		})
+	}
+}
+
+func checkLeaseIsKept(t *testing.T, client poolClient) {
+	t.Helper()
 	for _, c := range []struct {
 		lease time.Duration
 		dead  int64
 	}{{30 * time.Second, 1}, {30 * time.Second, 12}, {30 * time.Second, 48}, {6 * time.Second, 12}} {
 		synctest.Test(t, func(t *testing.T) {
-			store := newPooled(t)
+			store := newPooled(t, client)
 			op := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(c.lease))
 			res, err := idem.ExecuteResult(t.Context(), "pay-42", func(ctx context.Context) (string, error) {
 				for range 3 {

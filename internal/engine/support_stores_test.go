@@ -49,7 +49,7 @@ func (d olderDriver) Resolve(ctx context.Context, p driver.ResolveParams) (drive
 }
 
 func (d olderDriver) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	if p.SameInput && d.lacks.Has(driver.FeatureFirstInput) {
+	if p.SameInput && d.lacks.Has(driver.FeatureFirstInput) || p.Over != 0 && d.lacks.Has(driver.FeatureReconcile) {
 		return driver.ClaimResult{}, driver.ErrInvalid
 	}
 	return d.Driver.Claim(ctx, p)

@@ -77,3 +77,17 @@ func TestCallersAfterForgetDoNotShareOldWork(t *testing.T) {
 		t.Error("the end of the forgotten work has ended the new one")
 	}
 }
+
+func TestAbandoningOldWorkLeavesTheNewLeaderInPlace(t *testing.T) {
+	t.Parallel()
+	var g inflight.Group[string, int]
+	old := new(inflight.Work[int])
+	g.Join("k", old)
+	g.Abandon("k", old)
+	g.Join("k", new(inflight.Work[int]))
+
+	g.Abandon("k", old)
+	if !g.HasLeader("k") {
+		t.Error("the key has no leader, want the new one")
+	}
+}

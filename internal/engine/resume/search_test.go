@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // backlog is a fake [driver.Resumer] with [driver.FeatureDueAt]. The beginning of an ID says what is wrong with its key.
@@ -208,6 +210,59 @@ func TestDamagedKeyIsReportedWithoutFloodingTheLog(t *testing.T) {
 		b.resume(t, 10*reportInterval, 0, "s")
 		if n := len(b.problems); n < 9 || n > 10 {
 			t.Errorf("got %d reports, want about one in a minute", n)
+		}
+	})
+}
+
+func TestOnceFailsIfItHadToSkipADueKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog()
+		b.add("s", "damaged", 1, time.Hour, 0)
+		f := Function{Scope: "s", Lease: lease} // the key is postponed, because its pause isn't over
+		err := Once(t.Context(), b, []Function{f}, func(err error) { t.Errorf("got the report %v, want only a result", err) })
+		if !errors.Is(err, driver.ErrCorrupt) {
+			t.Errorf("got %v, want ErrCorrupt", err)
+		}
+	})
+}
+
+// newArrivals is a slow store in which a page of new keys becomes due during each search.
+type newArrivals struct{ *backlog }
+
+func (a newArrivals) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
+	time.Sleep(2 * storeClockTolerance)
+	a.add(p.Scope, "new", pageSize, 0, 0)
+	return a.backlog.Unfinished(ctx, p)
+}
+
+func TestOnceEndsAlthoughNewKeysKeepArriving(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		err := Once(ctx, newArrivals{newBacklog()}, []Function{{Scope: "s", Lease: lease}}, nil)
+		testenv.Must(t, cmp.Or(err, ctx.Err()))
+	})
+}
+
+// readOnly is a store that lists its keys, but can't change them.
+type readOnly struct{ *backlog }
+
+func (readOnly) Postpone(context.Context, driver.PostponeParams) (driver.PostponeResult, error) {
+	return driver.PostponeResult{}, driver.ErrBusy
+}
+
+func TestStoreThatRefusesEveryUpdateIsAskedLessOften(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog()
+		b.add("s", "good", pageSize-1, time.Hour, time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		Run(ctx, readOnly{b}, func() []Function { return []Function{{Scope: "s", Lease: lease}} }, func(error) {})
+		if n := b.searches["s"]; n > 10 {
+			t.Errorf("got %d searches in a minute, want at most 10", n)
 		}
 	})
 }
