@@ -84,6 +84,9 @@ func TestErrorWrapsItsReasonAndItsCause(t *testing.T) {
 	if !errors.Is(err, idem.ErrStore) || !errors.Is(err, io.EOF) || errors.Is(err, idem.ErrInProgress) {
 		t.Fatal(err)
 	}
+	if wrapped := (&idem.Error{Reason: idem.ErrStore}).Unwrap(); len(wrapped) != 1 {
+		t.Errorf("an error without a cause wraps %v, want only its reason", wrapped)
+	}
 }
 
 type unsealable struct{ codec.Transform }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -43,6 +45,12 @@ func TestWithoutOutcomesStoresNoResult(t *testing.T) {
 			t.Errorf("got %v, want %v", err, want)
 		}
 	}
+}
+
+func TestWithoutOutcomesRequiresAtMostOnce(t *testing.T) {
+	t.Parallel()
+	_, err := idem.New("mails", stores.Memory(t), idem.AtLeastOnce, idem.WithoutOutcomes())
+	wantError(t, err, idem.ErrConfig)
 }
 
 func TestExtendSucceedsOnlyWhileTheFunctionRuns(t *testing.T) {
@@ -105,5 +113,44 @@ func TestRecordsReportsWhetherAFailureIsStored(t *testing.T) {
 		if got := op.Records(failure); got != want {
 			t.Errorf("%v: got %v, want %v", failure, got, want)
 		}
+	}
+}
+
+func TestExtendFailsUnlessTheFunctionHasALease(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		inTransaction bool
+		claim, renew  spy.Hook
+		by, timeout   time.Duration
+		want          error
+	}{
+		"the caller left": {by: time.Minute, timeout: time.Second},
+		"no duration":     {timeout: time.Hour, want: idem.ErrConfig},
+		"transaction":     {inTransaction: true, by: time.Minute, timeout: time.Hour, want: errors.ErrUnsupported},
+		"unprotected run": {claim: spy.Fails, by: time.Minute, timeout: time.Hour, want: errors.ErrUnsupported},
+		"lost lease":      {renew: spy.Fails, by: time.Minute, timeout: time.Hour, want: idem.ErrLeaseLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store := spy.New(t)
+				store.ClaimHooks, store.RenewHook = []spy.Hook{row.claim, row.claim, row.claim}, row.renew
+				op := operationOn(t, store, idem.AtLeastOnce, idem.WithFailOpen())
+				if row.inTransaction {
+					op = newBookkeeper(t).op
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), row.timeout)
+				defer cancel()
+
+				err := idem.Do(ctx, "k", func(ctx context.Context) error {
+					time.Sleep(time.Minute)
+					run, _ := idem.FromContext(ctx)
+					return run.Extend(ctx, row.by)
+				}, idem.On(op))
+				if !errors.Is(err, row.want) {
+					t.Errorf("got %v, want %v", err, row.want)
+				}
+			})
+		})
 	}
 }

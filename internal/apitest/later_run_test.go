@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/resume"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -369,4 +370,69 @@ func TestJobThatIsQueuedInTheSecondHalfOfADrainStarts(t *testing.T) {
 			t.Errorf("%d events were sent, want 2", sent.Load())
 		}
 	})
+}
+
+func TestDrainReturnsIfItsDeadlineHasAlreadyPassed(t *testing.T) {
+	t.Parallel()
+	op := newOperation(t, idem.AtLeastOnce)
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	for range 100 { // Drain races with its own timer
+		testenv.Must(t, op.Drain(ctx))
+	}
+}
+
+func TestDrainThatIsCanceledEarlySkipsNoJob(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = 100 // more than can run at once
+		op := newOperation(t, idem.AtLeastOnce)
+		registry, err := idem.NewRegistry(op)
+		testenv.Must(t, err)
+		var sent atomic.Int64
+		publish, err := idem.Later(op, "publish", intKey, func(context.Context, int) error {
+			time.Sleep(time.Minute)
+			sent.Add(1)
+			return nil
+		})
+		testenv.Must(t, err)
+		for i := range jobs {
+			testenv.Must(t, publish(t.Context(), i))
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		time.AfterFunc(time.Second, cancel)
+		wantError(t, registry.Drain(ctx), idem.ErrStore)
+		testenv.Must(t, op.Drain(t.Context()))
+		if sent.Load() != jobs {
+			t.Errorf("%d jobs ran, want %d", sent.Load(), jobs)
+		}
+	})
+}
+
+func TestJobThatAnotherProcessGetsToFirstIsNotReportedAsFailed(t *testing.T) {
+	t.Parallel()
+	for _, otherTakes := range []time.Duration{0, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testenv.Log
+			store := spy.New(t)
+			other := stores.Operation(t, "events", store, idem.AtLeastOnce)
+			_, err := idem.Later(other, "publish", keyIsInput, func(context.Context, string) error {
+				time.Sleep(otherTakes)
+				return idem.Permanent(errDeclined)
+			})
+			testenv.Must(t, err)
+			store.ClaimHooks = []spy.Hook{nil, func(_ context.Context, claim func() error) error {
+				go func() { _ = other.ResumeOnce(t.Context()) }()
+				time.Sleep(time.Second)
+				return claim()
+			}}
+
+			o := newOutbox(t, store, idem.WithLogger(log.Logger()))
+			testenv.Must(t, o.publish(t.Context(), "13"))
+			o.want(t)
+			testenv.Must(t, other.Drain(t.Context()))
+			log.WantLines(t, 0)
+		})
+	}
 }

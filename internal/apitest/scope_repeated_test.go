@@ -1,12 +1,15 @@
 package apitest_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -17,9 +20,12 @@ import (
 
 func scoped(ids string) (opts []idem.ExecuteOption) {
 	for _, id := range ids {
-		if id == '^' {
+		switch id {
+		case '-': // a call without a scope
+			opts = append(opts, idem.WithUniqueKeys())
+		case '^':
 			opts = append(opts, idem.WithOuterScope())
-		} else {
+		default:
 			opts = append(opts, idem.WithScope(string(id)))
 		}
 	}
@@ -96,7 +102,7 @@ func TestCallersWithRepeatedIDsAreKeptApartOnEveryStore(t *testing.T) {
 
 func TestScopesThatAreInheritedOrRepeatedKeepTheirKey(t *testing.T) {
 	t.Parallel()
-	for path, ids := range map[string]string{"12": "12", "1 2": "12", "1 ^": "1", "1 ^2 ^": "12", "1 2^": "12", "1 1": "1", "1 12 12": "12", "1 1 2": "12"} {
+	for path, ids := range map[string]string{"12": "12", "1 2": "12", "1 ^": "1", "1 ^2 ^": "12", "1 2^": "12", "1 1": "1", "1 12 12": "12", "1 1 2": "12", "1 - 1": "1"} {
 		orders := newOperation(t, idem.AtLeastOnce)
 		_, _ = orderAt(t, orders, ids)
 		if got, err := orderIn(t, orders, path); got != "earlier" {
@@ -194,4 +200,26 @@ func TestFormerScopeStandsForOnlyOneOfEqualScopes(t *testing.T) {
 	_, _ = orderAt(t, orders, "1")
 	_, err := orderAt(t, orders, "11", withoutFirstScope)
 	wantError(t, err, idem.ErrConfig)
+}
+
+func TestResumedRunGivesANestedCallTheSameKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op, pay, north := newOperation(t, idem.AtLeastOnce), new(charge), idem.WithScope("north")
+		payments := newOperation(t, idem.AtMostOnce)
+		order, err := idem.Wrap(op, "order", keyIsInput, afterFirstStep(func(ctx context.Context) (bool, error) {
+			return false, idem.Do(ctx, "invoice", func(ctx context.Context) error {
+				_, err := idem.Execute(ctx, "pay-42", pay.Run, idem.On(payments), idem.WithOuterScope())
+				return cmp.Or(err, context.DeadlineExceeded)
+			}, idem.On(op), north)
+		}), north, idem.Resumable())
+		testenv.Must(t, err)
+
+		_, _ = order(t.Context(), "order-7")
+		resumeFor(t, op, time.Minute)
+		record, _, err := op.Inspect(t.Context(), "order-7", idem.WithScope("order"), north)
+		if err != nil || record.Attempt < 2 || pay.Runs.Load() != 1 {
+			t.Errorf("got %d payments in %d runs (%v), want one payment in several runs", pay.Runs.Load(), record.Attempt, err)
+		}
+	})
 }

@@ -200,20 +200,34 @@ func TestStepsWorkWithTheLongestDurations(t *testing.T) {
 
 func TestStepOfAnotherRequestIsAMismatch(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
-	order := func(amount int, fail error) error {
-		return idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
-			charged, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return amount, nil })
-			if err == nil && charged != amount {
-				t.Errorf("the step of the order of %d returns the charge of %d", amount, charged)
-			}
-			return errors.Join(err, fail)
-		}, idem.On(op), idem.WithFingerprint(amount))
-	}
-	_ = order(500, context.DeadlineExceeded)
-	wantError(t, order(700, nil), idem.ErrMismatch)
-	if err := order(500, nil); err != nil {
-		t.Error("the first request can no longer be finished:", err)
+	for name, release := range map[string]spy.Hook{"after a failure": nil, "after a crash": neverSent} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				// This store doesn't know which key a step belongs to, so after a crash, only the step can refuse another request.
+				store := spy.New(t)
+				op := operationOn(t, basicDriver{store}, idem.AtLeastOnce, allPermanent)
+				order := func(amount int, fail error) error {
+					return idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+						charged, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return amount, nil })
+						if err == nil && charged != amount {
+							t.Errorf("the step of the order of %d returns the charge of %d", amount, charged)
+						}
+						return errors.Join(err, fail)
+					}, idem.On(op), idem.WithFingerprint(amount))
+				}
+
+				store.Set(&store.ReleaseHook, release)
+				_ = order(500, idem.Transient(context.DeadlineExceeded))
+				store.Set(&store.ReleaseHook, nil)
+				time.Sleep(time.Hour)
+				wantError(t, order(700, nil), idem.ErrMismatch)
+				time.Sleep(time.Hour)
+				if err := order(500, nil); err != nil {
+					t.Error("the first request can no longer be finished:", err)
+				}
+			})
+		})
 	}
 }
 

@@ -182,7 +182,7 @@ func TestBookingBelongsToItsRequest(t *testing.T) {
 		l.interrupt(t, func(ctx context.Context) error { return call(ctx, idem.WithFingerprint(500)) })
 
 		time.Sleep(2 * 24 * time.Hour)
-		l.want(t, call(t.Context(), idem.WithFingerprint(90_000)), idem.ErrMismatch, 1)
+		l.want(t, call(t.Context(), idem.WithFingerprint(90_000), allPermanent), idem.ErrMismatch, 1)
 
 		time.Sleep(time.Hour)
 		former := idem.WithFormerFingerprint(func() idem.ExecuteOption { return idem.WithFingerprint(500) })

@@ -395,3 +395,12 @@ func TestOutcomeUnderAFormerNameIsKeptAsLongAsItsFunctionExpects(t *testing.T) {
 		})
 	}
 }
+
+func TestRouteCanBeAddedAfterAListedOutcomeIsSettled(t *testing.T) {
+	t.Parallel()
+	op := newUnknown(t)
+	unchanged := func(value any, _ error) (any, error) { return value, nil }
+	testenv.Must(t, idem.AdaptOutcomes(op, "orders", unchanged))
+	wantResolved(t, onlyUnknown(t, op), idem.NotRun(), true)
+	testenv.Must(t, idem.AdaptOutcomes(op, "refunds", unchanged))
+}
