@@ -56,3 +56,25 @@ func TestErrorOfAnEndedContextDoesNotChange(t *testing.T) {
 		}
 	})
 }
+
+// slowParent takes a second to derive a context from, so that two goroutines can overlap.
+type slowParent struct{ context.Context }
+
+func (p slowParent) Done() <-chan struct{} {
+	time.Sleep(time.Second)
+	return p.Context.Done()
+}
+
+func TestGoroutinesThatFirstWaitAtTheSameTimeShareAChannel(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx := &lazyctx.Context{Parent: slowParent{t.Context()}}
+		channels := make(chan (<-chan struct{}))
+		for range 2 {
+			go func() { channels <- ctx.Done() }()
+		}
+		if first, second := <-channels, <-channels; first != second {
+			t.Error("got two different channels, want the one that Cancel closes")
+		}
+	})
+}
