@@ -216,6 +216,34 @@ func TestTransactionThatBeginsTooLateDoesNotStayOpen(t *testing.T) {
 	})
 }
 
+// slowRollback is a database whose first transaction locks the key and hangs. Once canceled, it takes a moment to unlock the key.
+type slowRollback struct {
+	*database
+
+	began, unlocked atomic.Bool
+}
+
+func (d *slowRollback) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
+	switch {
+	case !d.began.Swap(true):
+		<-ctx.Done()
+		time.Sleep(20 * time.Millisecond)
+		d.unlocked.Store(true)
+		return res, ctx.Err()
+	case !d.unlocked.Load():
+		res.Claim.Decision = driver.DecisionInFlight
+		return res, nil
+	}
+	return d.database.Transact(ctx, p, fn)
+}
+
+func TestTransactionThatStartsOverDoesNotRunIntoItsOwnLock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		testenv.Must(t, call(t.Context(), operationOn(t, &slowRollback{database: newDatabase(t)}, idem.ExactlyOnce), succeed))
+	})
+}
+
 func TestRunThatWasRolledBackCannotStartAStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -58,6 +58,21 @@ func TestDuplicateKeepsWaitingAfterTheFirstCallGivesUp(t *testing.T) {
 	})
 }
 
+func TestDeadlineDuringADuplicatesFirstPollIsNotAStoreFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		busy(t, store, idem.AtLeastOnce, time.Minute, nil)
+		store.ClaimHooks = []spy.Hook{after(time.Millisecond), unanswered}
+		op := operationOn(t, store, idem.AtLeastOnce)
+		first := startCall(t.Context(), op, forbidden(t))
+
+		wantError(t, call(timeoutAfter(t, time.Second), op, forbidden(t), idem.WithWait(time.Minute)), idem.ErrInProgress)
+		wantError(t, <-first, idem.ErrInProgress)
+		testenv.Must(t, op.Drain(t.Context()))
+	})
+}
+
 func TestDuplicateStopsWaitingOnTime(t *testing.T) {
 	t.Parallel()
 	const soon = 150 * time.Millisecond

@@ -49,6 +49,7 @@ func TestObserverIsToldIfAKeyCannotBeReleased(t *testing.T) {
 		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(told, spy.ErrCut) || took < 9*time.Second || took > 11*time.Second {
 			t.Fatalf("%v after %v, told: %v", err, took, told)
 		}
+		wantEqual(t, "the notice reports a lost lease", errors.Is(told, idem.ErrLeaseLost), false)
 	})
 }
 

@@ -113,3 +113,24 @@ func TestExpectedRetryKeepsAnOldKeyOnlyIfItsStepsLastAsLong(t *testing.T) {
 		})
 	}
 }
+
+func TestStepsFailureIsKeptLongerOnlyIfTheFallbackMayHaveHadAnEffect(t *testing.T) {
+	t.Parallel()
+	for _, noEffect := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(10*engine.StepRetention))
+			wantMatch(t, call(t.Context(), op, func(ctx context.Context) error {
+				wantMatch(t, step(ctx, "card", returning(errDeclined)), errDeclined)
+				err := idem.Do(ctx, "wallet-42", returning(io.EOF), idem.On(op))
+				if noEffect {
+					testenv.Must(t, attemptOf(ctx).NoEffect())
+				}
+				return err
+			}), io.EOF)
+
+			time.Sleep(3 * engine.StepRetention)
+			err := call(t.Context(), op, func(ctx context.Context) error { return step(ctx, "card", succeed) })
+			wantEqual(t, "the card is tried again", err == nil, noEffect)
+		})
+	}
+}

@@ -41,11 +41,13 @@ func hangUntilDeadline(ctx context.Context) error {
 	return context.DeadlineExceeded
 }
 
-func hangUntilReadTimeout(ctx context.Context) error {
-	if !wait.Sleep(ctx, 900*time.Millisecond) {
-		return ctx.Err()
+func hangUntilReadTimeout(timeout time.Duration) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if !wait.Sleep(ctx, timeout) {
+			return ctx.Err()
+		}
+		return &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
 	}
-	return &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}
 }
 
 func newPooled(t *testing.T, client poolClient) *pooled {
@@ -72,7 +74,7 @@ func TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie(t *testing.T) {
 	for name, client := range map[string]poolClient{
 		"closed when canceled":     {hang: hangUntilCanceled},
 		"closed at the deadline":   {traits.Traits{NeedsDeadline: true, SharesConnections: true}, hangUntilDeadline},
-		"closed by a read timeout": {hang: hangUntilReadTimeout},
+		"closed by a read timeout": {hang: hangUntilReadTimeout(900 * time.Millisecond)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -102,6 +104,39 @@ func checkLeaseIsKept(t *testing.T, client poolClient) {
 			}
 		})
 	}
+}
+
+func TestClientsOwnTimeoutIsNotMistakenForAWorkingConnection(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const lease = 5 * time.Second // too short to try the dead connections one by one
+		store := newPooled(t, poolClient{hang: hangUntilReadTimeout(500 * time.Millisecond)})
+		testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(lease)), func(ctx context.Context) error {
+			store.dead.Store(45)
+			wait.Sleep(ctx, lease)
+			return context.Cause(ctx)
+		}))
+	})
+}
+
+func TestLeaseIsKeptAlthoughAnotherCallJustProbedAFewConnections(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := newPooled(t, poolClient{hang: hangUntilCanceled})
+		store.ClaimHooks = []spy.Hook{nil, unanswered}
+		op := operationOn(t, store, idem.AtLeastOnce)
+		running := startCall(t.Context(), op, func(ctx context.Context) error {
+			wait.Sleep(ctx, idem.DefaultLeaseTTL)
+			return context.Cause(ctx)
+		})
+
+		// The renewal hangs from second 10 to 15. Another call's claim times out at second 13, and its probe gets a reply.
+		store.dead.Store(1)
+		time.Sleep(8 * time.Second)
+		testenv.Must(t, idem.Do(t.Context(), "pay-43", succeed, idem.On(op)))
+		store.dead.Store(47)
+		testenv.Must(t, <-running)
+	})
 }
 
 func TestStoreThatStaysSlowGetsTheReadsForALeaseOnlyOnce(t *testing.T) {

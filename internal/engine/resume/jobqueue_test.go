@@ -1,0 +1,31 @@
+package resume
+
+import (
+	"context"
+	"testing"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/testenv/spy"
+)
+
+// The process is about to exit, so a job that started now would be interrupted.
+func TestQueuedJobDoesNotStartAfterADrainThatHadNoTimeLeft(t *testing.T) {
+	t.Parallel()
+	// The end of Drain races with the gate's timer, but only on the real clock.
+	for range 10 {
+		e, gate, finish := engine.New(spy.New(t), driver.AtLeastOnce, 0), new(JobGate), make(chan struct{})
+		queue := NewJobQueue(e, gate)
+		for range maxRunningJobs {
+			queue.Add(func() { <-finish })
+		}
+		queue.Add(func() { t.Error("the queued job started, want it left for Resume") })
+
+		expired, cancel := context.WithTimeout(t.Context(), 0)
+		end := gate.CloseAtHalfDeadline(expired, func(int64) {})
+		end()
+		cancel()
+		close(finish)
+		e.Drain(t.Context())
+	}
+}
