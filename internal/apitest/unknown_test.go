@@ -257,6 +257,18 @@ func TestChangedRecordIsLeftAloneWithoutAnError(t *testing.T) {
 	}
 }
 
+func TestResolveRejectsAWrongTypeAfterManyOtherCalls(t *testing.T) {
+	t.Parallel()
+	op, declined := newUnknown(t), &charge{Err: idem.Permanent(errDeclined)}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for i := range 2100 { // more than the number of runs whose result types an operation remembers
+		_, _ = idem.Execute(t.Context(), "declined-"+strconv.Itoa(i), declined.Run, idem.On(op))
+		_, _ = idem.Execute(canceled, "canceled-"+strconv.Itoa(i), declined.Run, idem.On(op))
+	}
+	wantError(t, op.Resolve(t.Context(), "pay-42", idem.Succeeded("not a receipt")), idem.ErrConfig)
+}
+
 func TestMistakeInSettlingIsAnError(t *testing.T) {
 	t.Parallel()
 	store := stores.Memory(t)
