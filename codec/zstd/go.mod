@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/zstd
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270103142022-574212952125
+	github.com/idem-go/idem v0.0.0-20270104022033-2fffac388b61
 	github.com/klauspost/compress v1.16.0
 )
 

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemstreams
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270103142022-574212952125
+	github.com/idem-go/idem v0.0.0-20270104022033-2fffac388b61
 	github.com/redis/rueidis v1.0.59
 )
 
