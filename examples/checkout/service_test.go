@@ -24,3 +24,34 @@ func TestJobsKeepRunningWithoutTheInbox(t *testing.T) {
 		f.want("paid", "900 on good")
 	})
 }
+
+func TestPendingRefundIsRetriedOnlyEveryTenMinutes(t *testing.T) {
+	t.Parallel()
+	withPaidOrder(t, func(f *stripeFixture) {
+		f.startRefund(slowRefund, 400)
+		provider := &countingRefunder{refundProvider: f.refunds.provider}
+		f.refunds.provider = provider
+		f.webhooks.inbox = f.receipts.emails // which has no jobs, so nothing polls every second
+
+		f.runJobsFor(25 * time.Minute)
+		if provider.requests != 3 {
+			f.t.Errorf("got %d requests in 25 minutes, want 3", provider.requests)
+		}
+	})
+}
+
+type countingRefunder struct {
+	refundProvider
+	requests int
+}
+
+func (c *countingRefunder) refund(ctx context.Context, key, charge string, cents int64) (string, error) {
+	c.requests++
+	return c.refundProvider.refund(ctx, key, charge, cents)
+}
+
+func (f *stripeFixture) runJobsFor(d time.Duration) {
+	ctx, stop := context.WithTimeout(f.t.Context(), d)
+	defer stop()
+	f.runJobs(ctx)
+}

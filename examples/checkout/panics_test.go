@@ -1,0 +1,128 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+const clientBug = "a bug in the client"
+
+// panickingTransport makes Stripe's client panic after each request arrives, as it might on a
+// reply that it doesn't expect.
+type panickingTransport struct{ stripe *mockStripe }
+
+func (p panickingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if response, err := p.stripe.RoundTrip(r); err == nil {
+		_ = response.Body.Close()
+	}
+	panic(clientBug)
+}
+
+// panickingService returns another replica, whose Stripe and email clients panic.
+func (f *stripeFixture) panickingService() *service {
+	f.t.Helper()
+	email := func(context.Context, string, Order) error { panic(clientBug) }
+	s, err := newService(f.shop.db, f.store, newMockClient(panickingTransport{f.stripe}, 0), dummyWebhookSecret, email)
+	testenv.Must(f.t, err)
+	return s
+}
+
+func (f *stripeFixture) wantPanicReported(err error) {
+	f.t.Helper()
+	testenv.WantMessage(f.t, err, "order "+orderID+": panic: "+clientBug)
+	testenv.WantMessage(f.t, err, "panics_test.go") // the stack
+}
+
+func TestPaymentJobSurvivesAPanicAndChargesOnce(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		f.clickWithFault(goodCard, arrivesLate)
+		f.wantPanicReported(f.panickingService().shop.finishPending(f.t.Context()))
+		f.want("pending", "900 on good")
+
+		f.runJobAfter(jobInterval)
+		f.want("paid", "900 on good")
+	})
+}
+
+func TestPaymentJobSurvivesAPanicInTheReconciler(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		f.click(chargedThen500)
+		f.runJobAfter(rerunWindow + time.Minute)
+		time.Sleep(reconcileAfter + time.Minute)
+		if err := f.panickingService().shop.finishPending(f.t.Context()); err == nil {
+			f.t.Error("finishPending returned nil after its reconciler panicked")
+		}
+		f.want("pending", "900 on "+chargedThen500)
+
+		f.runJobAfter(reconcileAfter + time.Minute)
+		f.want("paid", "900 on "+chargedThen500)
+	})
+}
+
+func TestRefundJobSurvivesAPanicAndRefundsOnce(t *testing.T) {
+	t.Parallel()
+	withPaidOrder(t, func(f *stripeFixture) {
+		f.stripe.fault = arrivesLate
+		f.startRefund("", 400)
+		f.stripe.fault = noFault
+		f.wantPanicReported(f.panickingService().refunds.finishPending(f.t.Context()))
+		f.wantRefunds([]string{"pending"}, 400)
+
+		f.runRefundJobAfter(refundJobInterval)
+		f.wantRefunds([]string{"refunded"}, 400)
+	})
+}
+
+func TestReceiptJobSurvivesAPanic(t *testing.T) {
+	t.Parallel()
+	withPaidOrder(t, func(f *stripeFixture) {
+		f.wantPanicReported(f.panickingService().receipts.sendDue(f.t.Context()))
+
+		testenv.Must(f.t, f.receipts.sendDue(f.t.Context()))
+		if got := f.mailbox.received(orderID); len(got) != 1 {
+			f.t.Errorf("got the receipts %q, want one", got)
+		}
+	})
+}
+
+func TestWebhookJobSurvivesAPanic(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		f.click(challengedCard)
+		f.stripe.takeEvents()
+		f.stripe.moveOn(challengedCard, "canceled") // unlike a success, this makes the job ask Stripe
+
+		healthy := f.service
+		f.service = f.panickingService()
+		f.deliver(f.stripe.takeEvents()...)
+		f.want("pending")
+
+		time.Sleep(time.Minute)
+		testenv.Must(f.t, healthy.webhooks.inbox.ResumeOnce(f.t.Context()))
+		f.want("declined")
+	})
+}
+
+func TestPanicDoesNotKeepTheJobFromOtherOrders(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		const orders = 20 // more than the job works on at once
+		for i := range orders {
+			f.shop.db.MustExec("INSERT INTO orders (id, cents, status, card, frozen_at) VALUES (?, 900, 'pending', ?, ?)", i, goodCard, time.Now().Unix())
+		}
+		f.shop.provider = func(context.Context, string, string, int64) (string, error) { panic(clientBug) }
+
+		err := f.shop.finishPending(f.t.Context())
+		testenv.WantMessage(f.t, err, clientBug)
+		if got := strings.Count(err.Error(), clientBug); got != orders {
+			f.t.Errorf("the job reported %d orders, want %d", got, orders)
+		}
+	})
+}
