@@ -17,7 +17,7 @@ func TestCallThatWaitsAtTheGateStartsEveryKindOfBatch(t *testing.T) {
 	b := s.dispatcher.batcher
 	synctest.Test(t, func(t *testing.T) {
 		batched := 0
-		queues := map[string]**batchQueue{"claims": &b.claims, "completions": &b.completions, "reads": &b.reads}
+		queues := map[string]**batchQueue{"claims": &b.claims, "completions": &b.completions, "reads": &b.reads, "steps": &b.steps}
 		for _, queue := range queues {
 			*queue = batch.New(batch.Limits{Lanes: 1, Few: minCallersToBatch}, func(_ context.Context, take func() []*dialect.BatchRequest) {
 				batched += len(take())
@@ -36,6 +36,6 @@ func TestCallThatWaitsAtTheGateStartsEveryKindOfBatch(t *testing.T) {
 		}
 	})
 
-	b.claims, b.completions, b.reads = nil, nil, nil // as under WithoutBatches
+	b.claims, b.completions, b.reads, b.steps = nil, nil, nil, nil // as under WithoutBatches
 	traits.Of(s).ExpectCrowd()
 }

@@ -6,12 +6,33 @@ import (
 	"time"
 )
 
+// Kind is a kind of request that a SQL store can batch.
+type Kind uint8
+
+// The kinds. A Step is the completion of a step.
+const (
+	Claim Kind = iota
+	Completion
+	Step
+	Renewal
+	Read
+
+	kindCount
+)
+
+// String returns the kind's name.
+func (k Kind) String() string {
+	return [kindCount]string{"claim", "completion", "step", "renewal", "read"}[k]
+}
+
 // Probe lets a test force a store to batch its requests, and check that the responses came from a batch. Outside
 // tests, stores have a nil *Probe, which does nothing.
 type Probe struct {
 	OnlyFull bool // requests wait until they fill a batch; set it before the store is opened
+	AnyLease bool // renewals are batched however short their lease is; likewise
 
 	multiRequestBatches atomic.Int64
+	served, shared      [kindCount]atomic.Int64
 }
 
 type probeCtxKey struct{}
@@ -37,6 +58,26 @@ func (p *Probe) Force(usual Limits) Limits {
 	}
 	return Limits{Lanes: usual.Lanes, Linger: time.Millisecond}
 }
+
+// AcceptsAnyLease reports whether p.AnyLease is set.
+func (p *Probe) AcceptsAnyLease() bool { return p != nil && p.AnyLease }
+
+// Record counts the requests that one batch returned responses for. p must not be nil.
+func (p *Probe) Record(answered []Kind) {
+	p.Answered(len(answered))
+	for _, k := range answered {
+		p.served[k].Add(1)
+		if len(answered) > 1 {
+			p.shared[k].Add(1)
+		}
+	}
+}
+
+// Served returns how many writes of a kind received their responses from a batch.
+func (p *Probe) Served(k Kind) int64 { return p.served[k].Load() }
+
+// ServedTogether is like [Probe.Served], but counts only batches that served several requests.
+func (p *Probe) ServedTogether(k Kind) int64 { return p.shared[k].Load() }
 
 // Answered records that a batch returned responses for n requests.
 func (p *Probe) Answered(n int) {
