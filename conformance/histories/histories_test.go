@@ -1,6 +1,7 @@
 package histories_test
 
 import (
+	"context"
 	"testing"
 
 	_ "github.com/jackc/pgx/v5/stdlib"
@@ -32,28 +33,29 @@ func TestMemory(t *testing.T) {
 
 func TestSQLite(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, allstores.NewPlace(t, testenv.SQLite), "sqlite", "sqlite")
+	checkSQL(t, testenv.SQLite, "sqlite", "sqlite")
 }
 
 func TestPostgres(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, allstores.NewPlace(t, testenv.Postgres), "postgres", "pgx")
+	checkSQL(t, testenv.Postgres, "postgres", "pgx")
 }
 
 func TestMySQL(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, allstores.NewPlace(t, testenv.MySQL), "mysql", "mysql")
+	checkSQL(t, testenv.MySQL, "mysql", "mysql")
 }
 
 func TestMariaDB(t *testing.T) {
 	t.Parallel()
-	checkSQL(t, allstores.NewPlace(t, testenv.MariaDB), "mysql", "mysql")
+	checkSQL(t, testenv.MariaDB, "mysql", "mysql")
 }
 
 // checkSQL checks a database. first names the Go driver for the first handle; others names the Go driver for the
 // remaining handles. One of those sends its requests in batches.
-func checkSQL(t *testing.T, place allstores.Place, first, others string) {
+func checkSQL(t *testing.T, database testenv.Name, first, others string) {
 	t.Helper()
+	place := allstores.NewPlace(t, database)
 	open := func(t testing.TB, name string) driver.Driver {
 		t.Helper()
 		store := allstores.Place{Driver: name, DSN: place.DSN, Table: place.Table}.Open(t)
@@ -83,7 +85,29 @@ func checkSQL(t *testing.T, place allstores.Place, first, others string) {
 		probe := batch.ProbeIn(forced.Context())
 		before := probe.Shared()
 		histories.CheckUntil(t, batching, "shared batch", func() bool { return probe.Shared() > before })
+		if database == testenv.SQLite { // which doesn't batch renewals
+			return
+		}
+		histories.CheckUntil(t, batching, "shared batch of renewals", func() bool { return probe.ServedTogether(batch.Renewal) > 0 })
 	})
+	t.Run("as steps", func(t *testing.T) {
+		t.Parallel()
+		probe := batch.ProbeIn(forced.Context())
+		batchesSteps := database != testenv.MySQL
+		histories.CheckUntil(t, completingSteps{batching}, "shared batch of steps", func() bool {
+			return !batchesSteps || probe.ServedTogether(batch.Step) > 0
+		})
+	})
+}
+
+// completingSteps stores every outcome as a step's, which must not change any response.
+type completingSteps struct{ driver.Driver }
+
+func (d completingSteps) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if p.To == driver.StateCompleted {
+		p.Step = &driver.StepOf{Key: driver.Key{Scope: "parents", ID: p.Key.ID}, Generation: 1, Name: "step"}
+	}
+	return d.Driver.Complete(ctx, p)
 }
 
 func TestRedis(t *testing.T) {
