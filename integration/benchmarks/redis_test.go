@@ -168,38 +168,3 @@ func BenchmarkRedis(b *testing.B) {
 		}
 	}
 }
-
-// BenchmarkSteps compares a call that has steps on Redis with as many calls without steps, and one
-// more. So a ratio of 1 means that a step costs as much as a call.
-func BenchmarkSteps(b *testing.B) {
-	for _, steps := range []int{1, 10} {
-		for _, callers := range []int{1, 64} {
-			b.Run(strconv.Itoa(steps)+"/"+strconv.Itoa(callers), func(b *testing.B) {
-				r := openRedis(b, idem.AtLeastOnce, 0)
-				compareTurns(b, callers,
-					func(ctx context.Context) error { return r.withSteps(ctx, steps) },
-					func(ctx context.Context) error { return r.firsts(ctx, steps+1) })
-			})
-		}
-	}
-}
-
-func (r *redis) withSteps(ctx context.Context, steps int) error {
-	return idem.Do(ctx, r.key(), func(ctx context.Context) error {
-		for i := range steps {
-			if _, err := idem.Step(ctx, strconv.Itoa(i), charge); err != nil {
-				return err
-			}
-		}
-		return nil
-	}, idem.On(r.op))
-}
-
-func (r *redis) firsts(ctx context.Context, calls int) error {
-	for range calls {
-		if err := r.first(ctx); err != nil {
-			return err
-		}
-	}
-	return nil
-}

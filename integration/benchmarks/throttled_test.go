@@ -35,25 +35,28 @@ var throttledStores = []struct {
 }{
 	{"postgres", func(b *testing.B) driver.Driver {
 		b.Helper()
-		return openThrottledSQL(b, "pgx", testenv.Postgres)
+		return openThrottledSQL(b, "pgx", testenv.Postgres, throttledTrip)
 	}},
 	{"mysql", func(b *testing.B) driver.Driver {
 		b.Helper()
-		return openThrottledSQL(b, "mysql", testenv.MySQL)
+		return openThrottledSQL(b, "mysql", testenv.MySQL, throttledTrip)
 	}},
 	{"unbatched-mysql", func(b *testing.B) driver.Driver {
 		b.Helper()
-		return openThrottledSQL(b, "mysql", testenv.MySQL, idemsql.WithoutBatches())
+		return openThrottledSQL(b, "mysql", testenv.MySQL, throttledTrip, idemsql.WithoutBatches())
 	}},
-	{"redis", openThrottledRedis},
+	{"redis", func(b *testing.B) driver.Driver {
+		b.Helper()
+		return openThrottledRedis(b, throttledScriptTime)
+	}},
 }
 
-func openThrottledSQL(b *testing.B, client string, backend testenv.Name, opts ...idemsql.Option) driver.Driver {
+func openThrottledSQL(b *testing.B, client string, backend testenv.Name, trip time.Duration, opts ...idemsql.Option) driver.Driver {
 	b.Helper()
 	dsn := testenv.Backend(b, backend)
 	table := connectServer(b, client, dsn).table
 
-	db := sqlx.MustOpen(client, delayed(b, dsn, throttledTrip))
+	db := sqlx.MustOpen(client, delayed(b, dsn, trip))
 	b.Cleanup(func() { _ = db.Close() })
 	db.SetMaxOpenConns(throttledConnections)
 	db.SetMaxIdleConns(throttledConnections)
@@ -64,14 +67,14 @@ func openThrottledSQL(b *testing.B, client string, backend testenv.Name, opts ..
 
 // openThrottledRedis makes each script take time, one after another. A slow network alone wouldn't limit Redis, because
 // rueidis pipelines its commands.
-func openThrottledRedis(b *testing.B) driver.Driver {
+func openThrottledRedis(b *testing.B, scriptTime time.Duration) driver.Driver {
 	b.Helper()
 	prefix := openRedis(b, idem.AtLeastOnce, 0).run // its records are deleted afterward
 
 	var busy sync.Mutex
 	address := proxied(b, strings.TrimPrefix(testenv.Backend(b, testenv.Redis), "redis://"), func(client, server net.Conn) {
 		go forward(client, server, 0)
-		go forwardScripts(server, client, &busy)
+		go forwardScripts(server, client, &busy, scriptTime)
 	})
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{address}})
 	testenv.Must(b, err)
@@ -83,7 +86,7 @@ func openThrottledRedis(b *testing.B) driver.Driver {
 
 // forwardScripts copies a client's commands to Redis, and holds busy for as long as their scripts are meant to take.
 // Like Redis, it reads up to 16 KiB from one connection before it serves the next.
-func forwardScripts(server, client net.Conn, busy *sync.Mutex) {
+func forwardScripts(server, client net.Conn, busy *sync.Mutex, scriptTime time.Duration) {
 	defer server.Close()
 	commands := make([]byte, 16<<10)
 	for {
@@ -92,7 +95,7 @@ func forwardScripts(server, client net.Conn, busy *sync.Mutex) {
 			return
 		}
 		busy.Lock()
-		sleepUntil(time.Now().Add(time.Duration(bytes.Count(commands[:n], []byte("EVALSHA"))) * throttledScriptTime))
+		sleepUntil(time.Now().Add(time.Duration(bytes.Count(commands[:n], []byte("EVALSHA"))) * scriptTime))
 		busy.Unlock()
 		if _, err := server.Write(commands[:n]); err != nil {
 			return
