@@ -1,6 +1,7 @@
 package brokers_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,9 @@ type service struct {
 	work func(context.Context) error // runs before an order is booked; may be nil
 	log  testenv.Log
 
+	concurrency    int           // replaces the usual number of workers, unless it's 0
+	messageTimeout time.Duration // 0 leaves each message with its adapter's default
+
 	mu     sync.Mutex
 	booked map[string]int
 }
@@ -38,6 +42,15 @@ func newService(t *testing.T, g idem.Guarantee, opts ...idem.WrapOption) *servic
 	s := &service{opts: opts, booked: map[string]int{}}
 	s.op = stores.Operation(t, "orders", stores.Memory(t), g, idem.WithLogger(s.log.Logger()))
 	return s
+}
+
+func (s *service) workers() int { return cmp.Or(s.concurrency, workers) }
+
+func (s *service) withMessageTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.messageTimeout == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, s.messageTimeout)
 }
 
 func (s *service) book(ctx context.Context, body string) error {
