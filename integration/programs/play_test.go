@@ -120,8 +120,10 @@ func (f frame) call(ctx context.Context, a action) error {
 	res, err := idem.Result[string]{}, errGone
 	defer func() { f.returned(a, o, inner.within, ran, res, err) }() // also after a panic
 	opts := append(o.callOptions(a.request, f.inScope), idem.On(f.process.operations[a.operation]))
-	if o.sheds && f.meetsCrowd() {
-		defer fillGate(f.process.operations[a.operation])()
+	if c, meetsCrowd := f.drawCrowd(); meetsCrowd && o.sheds {
+		var leave func()
+		ctx, leave = c.meet(ctx, f.process.operations[a.operation])
+		defer leave()
 	}
 	ctx, cancel := a.limited(ctx)
 	defer cancel()
