@@ -204,22 +204,26 @@ func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 	})
 }
 
-// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts them. They sleep, because the
-// store would stop a statement that waits for a lock.
+// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts them.
+// They poll for the test's lock, because the store would stop a statement that waits for one. The
+// server releases that lock even if the test times out or is killed, when no cleanup runs.
 func (b *testStore) holdDeletions(t *testing.T) (count func() int) {
 	t.Helper()
 	b.db.MustExec(strings.ReplaceAll(`
 		CREATE SEQUENCE {table}_deletions;
 		CREATE FUNCTION {table}_hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
 			PERFORM nextval('{table}_deletions');
-			WHILE NOT EXISTS (SELECT FROM {table}_effects) LOOP PERFORM pg_sleep(0.05); END LOOP;
+			WHILE NOT pg_try_advisory_xact_lock_shared(hashtext('{table}'), 0) LOOP PERFORM pg_sleep(0.05); END LOOP;
 			RETURN NULL;
 		END $$;
 		CREATE TRIGGER hold BEFORE DELETE ON {table} FOR EACH STATEMENT EXECUTE FUNCTION {table}_hold()`, "{table}", b.table))
+	holder := b.db.MustBegin()
 	t.Cleanup(func() {
-		b.db.MustExec("INSERT INTO " + b.table + "_effects VALUES ('go on')")
+		_ = holder.Rollback()
 		b.db.MustExec("DROP FUNCTION " + b.table + "_hold CASCADE; DROP SEQUENCE " + b.table + "_deletions")
 	})
+	holder.MustExec("SELECT pg_advisory_xact_lock(hashtext('" + b.table + "'), 0)")
+
 	return func() (n int) {
 		testenv.Must(t, b.db.Get(&n, "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM "+b.table+"_deletions"))
 		return n
