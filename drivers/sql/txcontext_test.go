@@ -1,11 +1,14 @@
 package idemsql
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestCallThatIsWaitingWhenItsTransactionEndsIsRefused(t *testing.T) {
@@ -31,4 +34,32 @@ func TestCallThatIsWaitingWhenItsTransactionEndsIsRefused(t *testing.T) {
 			t.Errorf("the late call received %v, want ErrInvalid", err)
 		}
 	})
+}
+
+func TestCallStopsWaitingForAnotherCallInItsTransaction(t *testing.T) {
+	t.Parallel()
+	for patience, want := range map[time.Duration]error{time.Second: context.DeadlineExceeded, time.Hour: driver.ErrBusy} {
+		synctest.Test(t, func(t *testing.T) {
+			db := scriptedDatabase(t, PostgreSQL.definition(), nil)
+			store := &Store{transactor: transactor{db: db}}
+			store.db.dialect = db.dialect
+			store.db.pool.handle = db.pool.handle
+			tx := &txContext{poolID: db.poolIdentity(), callLock: make(chan struct{}, 1)}
+			testenv.Must(t, tx.lock(t.Context()))
+
+			for name, call := range map[string]func(context.Context) error{
+				"a job": func(ctx context.Context) error { return testenv.ErrorOf(store.Schedule(ctx, claimOf(1))) },
+				"a nested call": func(ctx context.Context) error {
+					return testenv.ErrorOf(store.Transact(ctx, driver.TransactParams{Claim: claimOf(1)}, nil))
+				},
+			} {
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				if err := call(tx.setParentContext(ctx)); !errors.Is(err, want) {
+					t.Errorf("%s: got %v, want %v", name, err, want)
+				}
+				cancel()
+			}
+			testenv.WantMessage(t, tx.blockFurtherCalls(), "still running")
+		})
+	}
 }

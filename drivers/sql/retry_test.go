@@ -1,0 +1,95 @@
+package idemsql
+
+import (
+	"context"
+	"errors"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/scriptdb"
+)
+
+// scriptedDatabase returns a database whose pool replies from a script.
+func scriptedDatabase(t *testing.T, d *dialect.Dialect, script scriptdb.Script) *database {
+	t.Helper()
+	c, err := configure(nil)
+	testenv.Must(t, err)
+	db := &database{dialect: d, config: c, table: newTable(d, c.table)}
+	db.openPools(sqlx.NewDb(scriptdb.Open(t, script).DB, ""))
+	return db
+}
+
+func TestRequestIsRepeatedWithinItsBudget(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		errs     []error // of each attempt; the last one repeats
+		patience time.Duration
+		attempts int // 0 for any number
+		want     []error
+	}{
+		"a permanent error":        {[]error{errConstraint}, time.Hour, 1, []error{errConstraint}},
+		"a full disk":              {[]error{errDiskFull}, time.Hour, 1, []error{errDiskFull}},
+		"broken connections":       {[]error{io.EOF}, time.Hour, 1 + maxBrokenConnRetries, []error{io.EOF}},
+		"broken after a deadline":  {[]error{io.EOF}, 0, 1, []error{io.EOF, context.DeadlineExceeded}},
+		"blocked forever":          {[]error{errDeadlock}, time.Hour, 0, []error{driver.ErrBusy}},
+		"blocked until a deadline": {[]error{errDeadlock}, time.Second, 0, []error{driver.ErrBusy, context.DeadlineExceeded}},
+		"broken, then blocked":     {[]error{io.EOF, errDeadlock}, time.Hour, 0, []error{driver.ErrUnknown}},
+		"broken, then full":        {[]error{io.EOF, errDiskFull}, time.Hour, 2, []error{driver.ErrUnknown}},
+		"broken, then rejected":    {[]error{io.EOF, errConstraint}, time.Hour, 2, []error{errConstraint}},
+		"blocked, then successful": {[]error{errDeadlock, nil}, time.Hour, 2, []error{nil}},
+		"success after a deadline": {[]error{nil}, 0, 1, []error{nil}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.patience)
+			defer cancel()
+			attempts, began := 0, time.Now()
+			err := scriptedDatabase(t, PostgreSQL.definition(), nil).retryRead(ctx, func() error {
+				attempts++
+				return c.errs[min(attempts, len(c.errs))-1]
+			})
+
+			for _, want := range c.want {
+				if !errors.Is(err, want) || errors.Is(err, driver.ErrUnknown) != errors.Is(want, driver.ErrUnknown) {
+					t.Errorf("%s: got %v, want %v", name, err, want)
+				}
+			}
+			if waited := time.Since(began); c.attempts != 0 && attempts != c.attempts || waited > min(c.patience, BusyWait+time.Second) {
+				t.Errorf("%s: got %d attempts in %v, want %d within the budget", name, attempts, waited, c.attempts)
+			}
+		})
+	}
+}
+
+func TestWriteGivesUpWaitingForTheOnlyWriter(t *testing.T) {
+	t.Parallel()
+	for _, patience := range []time.Duration{time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			db := scriptedDatabase(t, SQLite.definition(), nil)
+			db.writerLock = make(chan struct{}, 1)
+			testenv.Must(t, db.lockWriter(t.Context()))
+			for name, write := range map[string]func(context.Context) error{
+				"a statement": func(ctx context.Context) error {
+					return db.retryWrite(ctx, newRetryBudget(), func() error { return nil })
+				},
+				"a transaction": func(ctx context.Context) error {
+					return testenv.ErrorOf((&transactor{db: db}).transact(ctx, nil, nil, nil, nil))
+				},
+				"a sweep": func(ctx context.Context) error { return testenv.ErrorOf((&sweeper{db: db}).sweepSQLite(ctx)) },
+			} {
+				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				began := time.Now()
+				if err := write(ctx); !errors.Is(err, driver.ErrBusy) || time.Since(began) > min(patience, writerLockTimeout) || db.tryLockWriter() {
+					t.Errorf("%s: got %v after %v, want ErrBusy in time, with the lock still held", name, err, time.Since(began))
+				}
+				cancel()
+			}
+		})
+	}
+}
