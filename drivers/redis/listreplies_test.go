@@ -1,0 +1,118 @@
+package idemredis_test
+
+import (
+	"encoding/base64"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+func (b *testStore) listedIDs(p driver.ListParams) (ids []string) {
+	b.t.Helper()
+	testenv.Must(b.t, b.list(p, func(r driver.Record) { ids = append(ids, r.Key.ID) }))
+	slices.Sort(ids)
+	return ids
+}
+
+func TestListShowsACorruptRecordButNoOtherValue(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t))}
+	b := client.newStore(t)
+	b.mustClaim(claimOf("healthy"), driver.DecisionClaimed)
+	b.write(key("corrupt"), []byte("idem\x01"))
+	b.write(key("foreign"), []byte("some other value"))
+	keys := []any{b.physical(key("healthy")), b.physical(key("corrupt")), b.physical(key("foreign")), b.physical(key("gone"))}
+	for _, name := range []string{"8", "x::id", "0::id", "8:payments:", "7:payments:id", "08:payments:healthy", "99:payments:id"} {
+		do(t, b.client, "SET", b.prefix+name, "idem\x01", "EX", "600")
+		keys = append(keys, b.prefix+name)
+	}
+	client.replies = map[string]idemredis.Reply{"SCAN": scanReply(keys...)}
+
+	for state, want := range map[driver.State][]string{0: {"corrupt", "healthy"}, driver.StateClaimed: {"healthy"}, driver.StateCompleted: nil} {
+		if got := b.listedIDs(driver.ListParams{Limit: 1, State: state}); !slices.Equal(got, want) {
+			t.Errorf("with the state %v: got %q, want %q", state, got, want)
+		}
+	}
+}
+
+func TestListReadsEveryMasterAndStartsOverIfOneIsReplaced(t *testing.T) {
+	t.Parallel()
+	client := scriptedCluster(dial(t, standalone(t)), []string{"a", "b"}, safeMaster("run_id:1"), safeMaster("run_id:2"))
+	b := client.newStore(t)
+	for addr, node := range client.nodes {
+		b.mustClaim(claimOf(addr), driver.DecisionClaimed)
+		node.(*scriptedClient).replies["SCAN"] = scanReply(b.physical(key(addr)))
+	}
+	first, err := b.List(t.Context(), driver.ListParams{Limit: 1})
+	testenv.Must(t, err)
+
+	rest := driver.ListParams{Limit: 1, After: first.Next}
+	if got := b.listedIDs(rest); !slices.Equal(got, []string{"b:1"}) {
+		t.Errorf("got %q after the first page, want the second master's key", got)
+	}
+	client.nodes["a:1"].(*scriptedClient).replies["INFO"] = safeMaster("run_id:3")["INFO"]
+	if got := b.listedIDs(rest); !slices.Equal(got, []string{"a:1", "b:1"}) {
+		t.Errorf("got %q after a failover, want both keys", got)
+	}
+}
+
+func TestListShortensLargeOutcomes(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t))}
+	b, p := client.newStore(t), claimOf("pay-1")
+	b.mustClaim(p, driver.DecisionClaimed)
+	b.mustComplete(p, strings.Repeat("x", 1000))
+	client.replies = map[string]idemredis.Reply{"SCAN": scanReply(b.physical(p.Key))}
+
+	for limit, wantWhole := range map[int]bool{0: true, 10: false} {
+		page, err := b.List(t.Context(), driver.ListParams{Limit: 10, MaxOutcome: limit})
+		if err != nil || len(page.Records) != 1 || (len(page.Records[0].Outcome) == 1000) != wantWhole {
+			t.Errorf("with MaxOutcome %d: got %+v and %v, want the whole outcome: %t", limit, page.Records, err, wantWhole)
+		}
+	}
+}
+
+func TestDamagedCursorIsRefused(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for _, cursor := range []string{`{`, `{"d":-1}`, `{"k":["!","YQ=="]}`} {
+		after := base64.RawURLEncoding.EncodeToString([]byte(cursor))
+		if _, err := b.List(t.Context(), driver.ListParams{Limit: 1, After: after}); !errors.Is(err, driver.ErrInvalid) {
+			t.Errorf("%s: got %v, want ErrInvalid", cursor, err)
+		}
+	}
+}
+
+func TestStaleEntriesDoNotHideAnUnfinishedKey(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	for _, id := range []string{"deleted", "corrupt", "waiting"} {
+		b.releaseUnfinished(claimOf(id))
+	}
+	do(t, b.client, "DEL", b.physical(key("deleted")))
+	b.write(key("corrupt"), []byte("idem\x01"))
+
+	res, err := b.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "payments", Limit: 1, Count: true})
+	if err != nil || len(res.Keys) != 1 || res.Keys[0].Key.ID != "waiting" || res.Total != 2 {
+		t.Errorf("got %+v and %v, want the waiting key, and an entry for the corrupt one too", res, err)
+	}
+}
+
+func TestInspectShowsTheInputOfAnUnknownOutcomeOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), withInput(atMostOnceOf("pay-1"))
+	b.mustClaim(p, driver.DecisionClaimed)
+	unknown := driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: time.Hour, Format: 1}
+	testenv.Must(t, testenv.ErrorOf(b.Complete(t.Context(), unknown)))
+	for unfinished, want := range map[bool]string{true: "input", false: ""} {
+		if res, err := b.Inspect(t.Context(), driver.InspectParams{Key: p.Key, Unfinished: unfinished}); err != nil || string(res.Input) != want {
+			t.Errorf("with Unfinished=%t: got %q and %v, want %q", unfinished, res.Input, err, want)
+		}
+	}
+}
