@@ -1,14 +1,27 @@
 # shellcheck shell=bash
-# RabbitMQ, from the system's packages. The script rabbitmq in this folder runs the server.
+# RabbitMQ 4 from conda-forge if micromamba is installed, and otherwise the system's package, which
+# may be version 3 and then has no default delivery limit. The script rabbitmq in this folder runs
+# the server.
 
 # shellcheck disable=SC2034 # read through signal_of
 rabbitmq_signal=TERM
 
+readonly rabbitmq_version=4.2.5
+
 rabbitmq_url() { echo "amqp://idem:idem@127.0.0.1:$1/"; }
 
+# Sets rabbitmq_path, the folders that contain rabbitmq-server and its version of Erlang.
 rabbitmq_install() {
+  local prefix=$programs/rabbitmq-server-$rabbitmq_version
+  # The subshell lets this script continue if conda-forge is unreachable, or lacks this platform.
+  if command -v micromamba >/dev/null && (conda_forge rabbitmq rabbitmq-server "$rabbitmq_version"); then
+    rabbitmq_path=$prefix/lib/rabbitmq/sbin:$prefix/bin
+    return
+  fi
+  log "rabbitmq: using the system's package instead of version $rabbitmq_version from conda-forge"
   PATH=$PATH:/usr/sbin
   need rabbitmq rabbitmq-server rabbitmq-server
+  rabbitmq_path=/usr/lib/rabbitmq/bin
 }
 
 rabbitmq_init() { "${as_user[@]}" mkdir "$1/data.new"; } # DIR
@@ -19,7 +32,7 @@ rabbitmq_start() { # DIR PORT
   local port=$2
   while listening $((port + 1)) || listening $((port + 2)) || listening "$port"; do port=$(random_port); done
   echo "$port" >"$1/port"
-  start_process "$1" bash -c "$(<"$checkout/scripts/services.d/rabbitmq")" rabbitmq "$port"
+  start_process "$1" env "PATH=$rabbitmq_path:$PATH" bash -c "$(<"$checkout/scripts/services.d/rabbitmq")" rabbitmq "$port"
 }
 
 rabbitmq_ready() { # DIR PORT
