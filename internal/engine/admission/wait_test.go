@@ -154,3 +154,14 @@ func TestPromptRepliesKeepAMessageInPlaceToo(t *testing.T) {
 		g.wantRefusalAfter(wait.WithPatience(within(t, time.Hour)), t, 0, 10*slow)
 	})
 }
+
+func TestLongWaitEndsSoonAfterItsReasonDoes(t *testing.T) {
+	t.Parallel()
+	withGate(t, func(t *testing.T, g *gate) {
+		t.Helper()
+		g.take(1000)
+		g.keepReplyingPromptly(t)
+		time.AfterFunc(3*slow/2, func() { g.replySlowly(1) }) // the limit is no longer just growing
+		g.wantRefusalAfter(t.Context(), t, 0, 3*slow)
+	})
+}
