@@ -247,6 +247,7 @@ func TestEachOrderIsChargedOnceAndEndsSavedOrReported(t *testing.T) {
 	t.Parallel()
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				s.play(w)

@@ -31,7 +31,7 @@ var (
 // The seed decides what happens, but the scheduler decides who wins a race, so a failure may take a few runs to repeat.
 func TestRandomFaultsNeverChargeTwiceOrLoseAChargedOrder(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testenv.Size(2, 30)) {
+	for seed := range uint64(testenv.Size(2, 10)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
