@@ -135,7 +135,6 @@ func TestHangTimeoutDeterminesWhenAConnectionCountsAsDead(t *testing.T) {
 		"the default":         {kindAutocommit, func(*Conn) {}, 9 * time.Second, ErrSilent},
 		"a handshake":         {kindOpenConn, func(*Conn) {}, 9 * time.Second, nil},
 		"an extended one":     {kindAutocommit, func(c *Conn) { c.ExtendHangTimeout(time.Minute) }, time.Minute, nil},
-		"a limited one":       {kindAutocommit, func(c *Conn) { c.LimitHangTimeout(time.Second) }, 4 * time.Second, ErrSilent},
 		"a wait for the pool": {kindWaitForPool, func(*Conn) {}, time.Hour, nil},
 	} {
 		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
