@@ -241,3 +241,34 @@ func TestParametersThatARecordCannotHoldAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestForgetSucceedsOnlyIfItsStepsAreDeleted(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t))}
+	for n, failed := 1, "nothing yet"; failed != ""; n++ {
+		b, p := client.newStore(t), claimOf("pay-1")
+		claim := b.claimWithStep(p)
+		b.mustComplete(p, "paid")
+		disarm := client.failNth(n)
+		_, err := b.Resolve(t.Context(), driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: 1})
+		failed = disarm()
+
+		steps, existsErr := do(t, b.client, "EXISTS", b.physical(key("pay-1/charge"))).AsInt64()
+		if existsErr != nil || err == nil && steps != 0 || err != nil && !errors.Is(err, errRequestFailed) {
+			t.Errorf("got %v and %d steps after the failure of request %d: %.200q", errors.Join(err, existsErr), steps, n, failed)
+		}
+	}
+}
+
+func TestServerErrorsMatchTheirDriverErrors(t *testing.T) {
+	t.Parallel()
+	server := dial(t, standalone(t))
+	for message, want := range map[string]error{
+		"LOADING the dataset": driver.ErrConflict, "OOM no memory": driver.ErrBusy, "ERR string exceeds maximum allowed size": driver.ErrTooLarge,
+	} {
+		client := &scriptedClient{server: server, replies: map[string]idemredis.Reply{"EVALSHA": serverError(t, server, message)}}
+		if err := client.newStore(t).tryClaim(claimOf("pay-1")); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", message, err, want)
+		}
+	}
+}

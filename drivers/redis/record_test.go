@@ -11,6 +11,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/driver"
+	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -235,5 +236,48 @@ func TestNewKeyIsClaimedLikeAReleasedOne(t *testing.T) {
 		if (life - lifeAgain).Abs() > 10*time.Second {
 			t.Errorf("%s: the record is kept for %v, then for %v", name, life, lifeAgain)
 		}
+	}
+}
+
+func TestUnreadableRecordStopsNoWorkOnOtherRecords(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("pay-1")
+	claim := b.mustClaim(p, driver.DecisionClaimed)
+	step := b.claimStep(p, claim.Generation)
+	b.completeAsExpired(p)
+	b.write(p.Key, []byte("idem\x01"))
+
+	for name, call := range map[string]storeCall{
+		"Purge":    callWith((*idemredis.Store).Purge, driver.PurgeParams{Limit: 1}),
+		"Postpone": callWith((*idemredis.Store).Postpone, driver.PostponeParams{Key: p.Key, For: time.Hour, Format: 1}),
+		"a step":   callWith((*idemredis.Store).Complete, step),
+	} {
+		if err := call(t.Context(), b.Store); err != nil {
+			t.Errorf("%s: got %v, want no error", name, err)
+		}
+	}
+}
+
+func TestStepWhoseResultWasNotStoredIsNotListed(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("pay-1")
+	claim := b.mustClaim(p, driver.DecisionClaimed)
+	step := b.claimStep(p, claim.Generation)
+	step.Token[0]++
+	if _, err := b.Complete(t.Context(), step); !errors.Is(err, driver.ErrLost) {
+		t.Fatalf("got %v, want ErrLost", err)
+	}
+	if res, err := b.Steps(t.Context(), driver.StepsParams{Key: p.Key, Generation: claim.Generation}); err != nil || len(res.Steps) != 0 {
+		t.Errorf("got %+v and %v, want no steps", res.Steps, err)
+	}
+}
+
+func TestKeyOfANewerFormatIsNotPostponed(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("pay-1")
+	p.Format = 2
+	postponement := driver.PostponeParams{Key: p.Key, Fence: b.releaseUnfinished(p).Fence, For: time.Hour, Format: 1}
+	if res, err := b.Postpone(t.Context(), postponement); err != nil || res.Postponed {
+		t.Errorf("got %+v and %v, want no change", res, err)
 	}
 }

@@ -9,7 +9,10 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/failure"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/scriptdb"
 )
 
 // stateError is an error from PostgreSQL.
@@ -91,4 +94,15 @@ func TestUnconfirmedWriteNeverPromisesThatNothingChanged(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want it to match only its cause's context error", err)
 	}
+}
+
+func TestWriteIsNotConfirmedIfItsRecordIsGoneOrOutOfReach(t *testing.T) {
+	t.Parallel()
+	db := scriptedDatabase(t, PostgreSQL.definition(), scriptdb.Script{"BEGIN": {}, "ROLLBACK": {}, "UPDATE": {}})
+	p := claimOf(1)
+	wantOnly(t, errRecordChanged, db.confirmReplicated(t.Context(), p.Key, p.Token), driver.ErrUnknown)
+
+	testenv.Must(t, db.pool.handle.Close())
+	wantOnly(t, sql.ErrConnDone, db.confirmReplicated(t.Context(), p.Key, p.Token), driver.ErrUnknown)
+	testenv.WantMessage(t, testenv.ErrorOf(commitMarks{db}.IsCommitted(t.Context(), enlist.Mark{Key: p.Key})), "closed")
 }

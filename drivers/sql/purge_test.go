@@ -3,8 +3,16 @@ package idemsql
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
 	"testing"
+
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 // dueRows is a backlog, of which only every second row counts as purged.
@@ -49,4 +57,42 @@ func TestNextSweepSkipsRowsOnlyIfThisOneHandledThemAll(t *testing.T) {
 			t.Errorf("with %d rows: got the cursor %d, %d rows left, and %v; want the cursor %d", backlog, got, rows.left, err, want)
 		}
 	}
+}
+
+func TestEraseTaskWaitsOnlyWhileAnOutcomeMayStillBeStored(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		record *row.Record
+		age    int64
+		want   bool
+	}{
+		"no record":                   {nil, 0, false},
+		"a garbled record":            {&row.Record{State: driver.StateClaimed, Garbled: true}, 0, false},
+		"a running function":          {&row.Record{State: driver.StateClaimed}, row.FenceMemory, true},
+		"a new task, a released key":  {&row.Record{State: driver.StateReleased}, 0, true},
+		"an old task, a released key": {&row.Record{State: driver.StateReleased, Retention: sql.NullInt64{Valid: true}}, row.FenceMemory, false},
+		"an outcome kept forever":     {&row.Record{State: driver.StateCompleted}, row.FenceMemory, false},
+	} {
+		if _, got := (eraseTask{ageMicros: c.age}).recheckDelay(c.record); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+type panickingConnector struct{ sqldriver.Connector }
+
+func (panickingConnector) Connect(context.Context) (sqldriver.Conn, error) { panic("bug") }
+
+func TestPanicInASweepIsLoggedInsteadOfEndingTheProcess(t *testing.T) {
+	t.Parallel()
+	db := scriptedDatabase(t, PostgreSQL.definition(), nil)
+	var log testenv.Log
+	db.log = new(traits.Log)
+	db.log.Adopt(log.Logger())
+	handle := sqlx.NewDb(sql.OpenDB(panickingConnector{}), "")
+	defer handle.Close()
+	db.openPools(handle)
+
+	(&sweeper{db: db}).sweepAndCloseSender(t.Context(), db.table, statementSender{})
+	log.WantLines(t, 1, "panicked while deleting", "panic=bug")
 }

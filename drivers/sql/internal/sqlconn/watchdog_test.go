@@ -294,3 +294,22 @@ func TestClosedPoolStillNoticesADeadConnection(t *testing.T) {
 		wantError(t, conn.Commit(t.Context(), hang), ErrSilent)
 	})
 }
+
+func TestUsersStatementIsCheckedAgainUntilItsConnectionIsDead(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(2))
+		defer conn.Release()
+		socket := giveSocket(conn)
+		running := []Session{{TxLockIDs: []int64{conn.NewTxLockID()}}}
+		s.set(serverState{sessions: func(int64) []Session { return running }})
+
+		conn.startRequest(kindUserStatement, wait.ReplyTimeout, socket.awaitClose)
+		settle()
+		wantError(t, conn.Err(), nil)
+		s.set(serverState{})
+		settle()
+		wantError(t, conn.Err(), ErrSilent)
+	})
+}

@@ -136,9 +136,9 @@ func TestOnlyLeasesOfAtLeastThirtySecondsAreRenewedInBatches(t *testing.T) {
 			b.claimNew(p)
 		})
 
-		b.renewAtOnce(claims, 30*time.Second - time.Millisecond)
+		b.renewAtOnce(claims, 30*time.Second-time.Millisecond)
 		wantServed(t, probe, batch.Renewal, 0)
-		b.renewAtOnce(claims, 30 * time.Second)
+		b.renewAtOnce(claims, 30*time.Second)
 		wantServed(t, probe, batch.Renewal, batch.Size)
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -64,4 +66,35 @@ func TestSQLiteRefusesEveryWriteThatWouldWaitForItsOwnCaller(t *testing.T) {
 func TestEnlistBlamesAFailedBeginOnTheDatabase(t *testing.T) {
 	t.Parallel()
 	testenv.WantMessage(t, testenv.ErrorOf(setup(t).Enlist(t.Context(), (*sql.Tx)(nil))), "Begin failed")
+}
+
+func TestFunctionThatLeavesACallRunningStoresNoOutcome(t *testing.T) {
+	t.Parallel()
+	for _, isJoined := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			b := setup(t)
+			nestedEnded := make(chan error)
+			call := storeCall(func(ctx context.Context, _ *idemsql.Store) error {
+				_, err := b.transact(ctx, claimOf("outer"), func(ctx context.Context) error {
+					go func() {
+						nestedEnded <- testenv.ErrorOf(b.transact(ctx, claimOf("nested"), func(context.Context) error {
+							time.Sleep(time.Hour)
+							return nil
+						}))
+					}()
+					synctest.Wait()
+					return nil
+				})
+				return err
+			})
+			if isJoined {
+				call = call.joined()
+			}
+
+			testenv.WantMessage(t, call(t.Context(), b.Store), "still running")
+			if err := <-nestedEnded; err == nil || b.rows() != 0 {
+				t.Errorf("joined=%t: the late call got %v, and there are %d records; want an error and none", isJoined, err, b.rows())
+			}
+		})
+	}
 }

@@ -126,7 +126,8 @@ var storeCalls = map[string]struct {
 	"a claim for another request": {prepare: func(b *testStore, p driver.ClaimParams) storeCall {
 		p.Fingerprint = []byte("v1--first")
 		b.claimWithStep(p)
-		testenv.Must(b.t, testenv.ErrorOf(b.Release(b.t.Context(), releaseOf(p))))
+		testenv.Must(b.t, testenv.ErrorOf(b.Release(b.t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: 24 * time.Hour})))
+		b.db.MustExec("UPDATE " + b.table + " SET ended_at = ended_at - 7200000000, claimed_at = claimed_at - 7200000000")
 		p.Fingerprint = []byte("v1--other")
 		return callWith((*idemsql.Store).Claim, withNewToken(p))
 	}},

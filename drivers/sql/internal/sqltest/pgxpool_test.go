@@ -1,0 +1,99 @@
+package sqltest_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+	"github.com/jmoiron/sqlx"
+
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/wait"
+)
+
+// openPgxPool returns a pgxpool.Pool, and a sql.DB that borrows from it.
+func openPgxPool(t *testing.T, adjust func(*pgxpool.Config)) (*pgxpool.Pool, *sqlx.DB) {
+	t.Helper()
+	config, err := pgxpool.ParseConfig(testenv.Backend(t, testenv.Postgres))
+	testenv.Must(t, err)
+	adjust(config)
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	testenv.Must(t, err)
+	t.Cleanup(pool.Close)
+	db := sqlx.NewDb(stdlib.OpenDBFromPool(pool), "pgx")
+	t.Cleanup(func() { _ = db.Close() })
+	return pool, db
+}
+
+func TestVerifyWarnsOfOnlyTheRiskySettingsOfAPgxPool(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres/pgx"].open(t)
+	for warning, c := range map[string]struct {
+		pingTimeout time.Duration
+		idle        int
+	}{"": {time.Minute, 0}, "PingTimeout": {0, 0}, "SetMaxIdleConns(0)": {time.Minute, 2}} {
+		_, db := openPgxPool(t, func(config *pgxpool.Config) { config.PingTimeout = c.pingTimeout })
+		db.SetMaxIdleConns(c.idle)
+		store, err := idemsql.New(t.Context(), db, b.opts...)
+		testenv.Must(t, err)
+		res, err := store.Verify(t.Context(), driver.VerifyParams{})
+		testenv.Must(t, err)
+
+		// A busy server can be too slow for the check for a pooler.
+		got := slices.DeleteFunc(res.Warnings, func(w string) bool { return strings.Contains(w, "skipped the check") })
+		if len(got) != min(len(warning), 1) || !strings.Contains(strings.Join(got, ""), warning) {
+			t.Errorf("%+v: got %q, want only %q", c, got, warning)
+		}
+	}
+}
+
+// idleServer reports no sessions, without sending a query that a busy machine could delay.
+type idleServer struct{ sqlconn.Server }
+
+func (idleServer) Sessions(context.Context, *sqlconn.Conn, string) (all []sqlconn.Session, lacksStandby bool, err error) {
+	return nil, false, nil
+}
+
+func TestDeadConnectionOfAPgxPoolIsClosedAlongWithTheIdleOnes(t *testing.T) {
+	t.Parallel()
+	for name, size := range map[string]int32{"a full pool": 1, "a pool with room": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var dials atomic.Int32
+			pgxPool, db := openPgxPool(t, func(config *pgxpool.Config) {
+				config.MaxConns = size
+				config.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
+				config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+					dials.Add(1)
+					return nil
+				}
+			})
+			pool := sqlconn.NewPool(sqlconn.Config{DB: db, Server: idleServer{}, Pgx: true})
+			conn, err := pool.Borrow(t.Context())
+			testenv.Must(t, err)
+			defer conn.Release()
+			if size > 1 {
+				testenv.Must(t, pgxPool.Ping(t.Context())) // leaves an idle connection
+			}
+			conn.ExtendHangTimeout(time.Millisecond - wait.ReplyTimeout) // start the check right away
+
+			err = conn.DoAutocommit(t.Context(), func(ctx context.Context) error {
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			if idle := pgxPool.Stat().IdleConns(); !errors.Is(err, sqlconn.ErrSilent) || dials.Load() < 2 || idle != 0 {
+				t.Errorf("got %v, %d dials, and %d idle connections; want ErrSilent, a second dial with the pool's hook, and none", err, dials.Load(), idle)
+			}
+		})
+	}
+}
