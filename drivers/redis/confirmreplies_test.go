@@ -153,3 +153,23 @@ func TestClaimThatReplacesALostOneIsIndexedForResume(t *testing.T) {
 		t.Errorf("got %+v, want the generation %d", keys, claim.Generation)
 	}
 }
+
+func TestClaimIsUndoneIfItsClientCannotFollowARedirection(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t)), replies: map[string]idemredis.Reply{"WAIT": {Value: int64(1)}}}
+	b := client.newStore(t, idemredis.WithWaitReplicas(1, time.Minute))
+	var claimScript string
+	client.intercept = func(command idemredis.Command) *idemredis.Reply {
+		switch {
+		case command[0] != "EVALSHA":
+		case claimScript == "":
+			claimScript = command[1]
+		case command[1] == claimScript:
+			return &idemredis.Reply{Err: errors.New("MOVED 7 a:1")}
+		}
+		return nil
+	}
+	if err := b.tryClaim(claimOf("pay-1")); !errors.Is(err, driver.ErrBusy) {
+		t.Errorf("got %v, want ErrBusy", err)
+	}
+}

@@ -84,6 +84,8 @@ func TestPrefixesThatCanHaveTheSameKeysOverlap(t *testing.T) {
 		{"idem:", "idem:2026:", "x", "y", false}, // the same
 		{"idem:", "idem:0", "x", "y", false},     // no length begins with 0
 		{"idem:", "idem:{1}", "x", "y", false},
+		{"idem:", "idem:256:", "x", "y", true},
+		{"a:", "8:b:", "x", "y", false},    // neither prefix extends the other
 		{"idem:", "idem", "x", "x", false}, // no length begins with a colon
 	} {
 		a, err := idemredis.New(client, idemredis.WithPrefix(tc.a))

@@ -195,3 +195,13 @@ func TestListReturnsEveryRecord(t *testing.T) {
 		}
 	}
 }
+
+func TestListShowsOnlyTheKeyFenceAndFormatOfACorruptRecord(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("order")
+	want := driver.Record{Key: p.Key, Fence: b.mustClaim(p, driver.DecisionClaimed).Fence, Format: 1}
+	b.db.MustExec("UPDATE idem_records SET on_lapse = 99")
+	if page, err := b.List(t.Context(), driver.ListParams{Limit: 10}); err != nil || len(page.Records) != 1 || !sameRecord(page.Records[0], want) {
+		t.Errorf("got %+v and %v, want %+v", page.Records, err, want)
+	}
+}

@@ -35,3 +35,29 @@ func TestGuardWithTriggersReportsEachFailedStatement(t *testing.T) {
 		}
 	}
 }
+
+// intHookConn has the commit hook of mattn/go-sqlite3.
+type intHookConn struct{}
+
+func (intHookConn) RegisterCommitHook(func() int) {}
+
+type int32HookConn struct{}
+
+func (int32HookConn) RegisterCommitHook(func() int32) {}
+
+type boolHookConn struct{}
+
+func (boolHookConn) RegisterCommitHook(func() bool) {}
+
+type hooklessConn struct{}
+
+func (hooklessConn) RegisterCommitHook() {}
+
+func TestOnlyACommitHookOfAKnownTypeIsUsed(t *testing.T) {
+	t.Parallel()
+	for conn, want := range map[any]bool{intHookConn{}: true, int32HookConn{}: true, boolHookConn{}: false, hooklessConn{}: false} {
+		if _, got := findRegisterCommitHook(conn); got != want {
+			t.Errorf("%T: got %t, want %t", conn, got, want)
+		}
+	}
+}
