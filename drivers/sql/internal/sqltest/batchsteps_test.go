@@ -243,3 +243,34 @@ func TestErasingAKeysStepsDuringABatchLeavesNoStepWithoutItsLink(t *testing.T) {
 		}
 	}
 }
+
+// Forget locks a link and then its step, so a step that did the opposite could deadlock with it.
+func TestStepThatWaitsForItsLinkHoldsNoLockOnItsRecord(t *testing.T) {
+	t.Parallel()
+	b := servers["postgres"].open(t)
+	p := claimOf("step")
+	b.claimNew(p)
+	stale := p
+	stale.Token = stores.NewToken()
+	if err := b.send(t.Context(), batch.Step, stale); !errors.Is(err, driver.ErrLost) {
+		t.Fatalf("got %v, want ErrLost", err)
+	}
+
+	tx := b.db.MustBegin()
+	defer func() { _ = tx.Rollback() }()
+	tx.MustExec("DELETE FROM " + b.table + " WHERE scope = '" + linkScope + "'")
+	var session int
+	testenv.Must(t, tx.Get(&session, "SELECT pg_backend_pid()"))
+	var step sync.WaitGroup
+	step.Go(func() { b.sendAtOnce(batch.Step, []driver.ClaimParams{p}) })
+	for waiting := false; !waiting; {
+		testenv.Must(t, b.db.Get(&waiting, "SELECT EXISTS (SELECT FROM pg_stat_activity WHERE $1 = ANY (pg_blocking_pids(pid)))", session))
+	}
+
+	if _, err := tx.Exec("SELECT FROM " + b.table + " WHERE scope = 'payments' FOR UPDATE NOWAIT"); err != nil {
+		t.Errorf("got %v while the step waits for its link, want its record to be unlocked", err)
+	}
+	testenv.Must(t, tx.Rollback())
+	step.Wait()
+	b.wantStepListed(stepCompletionOf(p))
+}
