@@ -203,7 +203,7 @@ func TestLockedMemberDoesNotStallABatchOfRenewalsOrSteps(t *testing.T) {
 	onKindsBatchedInRuns(t, func(t *testing.T, s server, kind batch.Kind) {
 		t.Helper()
 		b := s.open(t)
-		claims, _ := b.claimFullBatch()
+		claims, probe := b.claimFullBatch()
 		unlock := b.lockRow(claims[0].Key.ID)
 
 		var locked sync.WaitGroup
@@ -211,6 +211,11 @@ func TestLockedMemberDoesNotStallABatchOfRenewalsOrSteps(t *testing.T) {
 		b.sendAtOnce(kind, claims[1:]) // would hang if they waited for the lock
 		unlock()
 		locked.Wait()
+
+		// In a full pool, renewals that had to wait for a second turn could lose their leases.
+		if kind == batch.Renewal {
+			wantServed(t, probe, kind, batch.Size-1)
+		}
 	})
 }
 
