@@ -66,3 +66,17 @@ func TestKeyIsBlockedAfterEscapedWritesEvenWithOneConnection(t *testing.T) {
 		b.mustClaim(claimOf(id), driver.DecisionUncertain)
 	}
 }
+
+func TestKeyIsBlockedIfItsFunctionCommitsAndFailsEvenWithOneConnection(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres"]
+	b := s.openWithOneConn(t, s.open(t))
+	_, err := b.transact(t.Context(), claimOf("order"), func(ctx context.Context) error {
+		tx, _ := idemsql.Tx(ctx)
+		return errors.Join(tx.Commit(), errEffect)
+	})
+	if !errors.Is(err, driver.ErrCommitted) {
+		t.Errorf("got %v, want ErrCommitted", err)
+	}
+	b.mustClaim(claimOf("order"), driver.DecisionUncertain)
+}

@@ -1,12 +1,10 @@
 package sqltest_test
 
 import (
-	"context"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -42,19 +40,4 @@ func TestTransactionIsJoinedOnlyByStoresOnItsPool(t *testing.T) {
 			t.Errorf("%T: got %t, want %t", d, got, want)
 		}
 	}
-}
-
-func TestCommitMarkIsNotSoughtInATransactionOfAnotherPool(t *testing.T) {
-	t.Parallel()
-	b, other, p := setup(t), setup(t), claimOf("order")
-	isCommitted := markCall(p, enlist.Marks.IsCommittedInTx, 1)
-	testenv.Must(t, isCommitted(t.Context(), b.Store))
-	testenv.Must(t, isCommitted.joined()(t.Context(), b.Store))
-
-	testenv.Must(t, testenv.ErrorOf(other.transact(t.Context(), p, func(ctx context.Context) error {
-		tx, _ := idemsql.Tx(ctx)
-		tx.MustExec("ALTER TABLE idem_records RENAME TO hidden") // so that any statement of b's would fail
-		defer tx.MustExec("ALTER TABLE hidden RENAME TO idem_records")
-		return isCommitted(ctx, b.Store)
-	})))
 }

@@ -234,6 +234,11 @@ var storeCalls = map[string]struct {
 		return callWith((*idemsql.Store).Purge, driver.PurgeParams{Limit: 10})
 	}},
 
+	"opening a store": {mayIgnore: `^SELECT (attname|column_name|name FROM pragma)`, prepare: func(b *testStore, _ driver.ClaimParams) storeCall {
+		return func(ctx context.Context, s *idemsql.Store) error {
+			return testenv.ErrorOf(idemsql.New(ctx, s.DB(), b.opts...))
+		}
+	}},
 	"a migration": {mayIgnore: `_version`, prepare: func(*testStore, driver.ClaimParams) storeCall {
 		return func(ctx context.Context, s *idemsql.Store) error { return s.Migrate(ctx) }
 	}},
