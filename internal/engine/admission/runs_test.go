@@ -37,23 +37,30 @@ func TestWaitLeavesTimeForTheLongestRecentFunction(t *testing.T) {
 	}
 }
 
-func TestLongFunctionCountsUnlessItEndsInABurst(t *testing.T) {
+func TestLongFunctionCountsUnlessAPauseMayHaveHeldItUp(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
-		fullFor, want time.Duration
+		beginsInBurst bool
+		takes, want   time.Duration
 	}{
-		"burst":    {0, burstWait},
-		"overload": {10 * slow, burstWait - 3*slow},
+		"running when a burst begins": {false, 3 * slow, burstWait},
+		"beginning in a burst":        {true, 3 * slow, burstWait - 3*slow},
+		"outlasting a burst":          {false, 11 * slow, slow},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withGate(t, func(t *testing.T, g *gate) {
 				t.Helper()
 				g.runFunction(0)
+				began := g.BeginRun()
+				time.Sleep(time.Millisecond)
 				slots := g.take(restingLimit)
 				g.wantRoom(t, 0) // the burst begins when a call finds no room
-				time.Sleep(row.fullFor)
-				g.runFunction(3 * slow)
+				if row.beginsInBurst {
+					began = g.BeginRun()
+				}
+				time.Sleep(row.takes)
+				g.EndRun(began)
 				free(slots, admission.NoReply)
 
 				g.take(restingLimit)
