@@ -19,11 +19,18 @@ type pgxError struct {
 func (e pgxError) Error() string     { return e.message }
 func (e pgxError) SafeToRetry() bool { return e.safeToRetry }
 
+// stateError is an error from PostgreSQL.
+type stateError string
+
+func (e stateError) Error() string    { return "SQLSTATE " + string(e) }
+func (e stateError) SQLState() string { return string(e) }
+
 func TestConnectionCountsAsLostOnlyIfItWasOpenAndBroke(t *testing.T) {
 	t.Parallel()
 	d := dialect.Dialect{KindOf: failure.Postgres}
 	timeout := errors.New("timeout")
 	for err, want := range map[error]bool{
+		stateError("57P01"):                     true, // the session was terminated
 		io.ErrUnexpectedEOF:                     true,
 		&net.OpError{Op: "read", Err: timeout}:  true,
 		&net.OpError{Op: "dial", Err: timeout}:  false,

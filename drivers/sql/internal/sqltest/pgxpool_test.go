@@ -97,3 +97,42 @@ func TestDeadConnectionOfAPgxPoolIsClosedAlongWithTheIdleOnes(t *testing.T) {
 		})
 	}
 }
+
+func TestCanceledCallStopsWaitingForAFullPgxPool(t *testing.T) {
+	t.Parallel()
+	acquiring := make(chan context.Context, 2)
+	pgxPool, db := openPgxPool(t, func(config *pgxpool.Config) {
+		config.MaxConns = 1
+		config.ConnConfig.Tracer = acquireTracer{acquiring: acquiring}
+	})
+	held, err := pgxPool.Acquire(t.Context())
+	testenv.Must(t, err)
+	defer held.Release()
+	<-acquiring
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	borrowed := make(chan error)
+	go func() {
+		borrowed <- testenv.ErrorOf(sqlconn.NewPool(sqlconn.Config{DB: db, Server: idleServer{}, Pgx: true}).Borrow(ctx))
+	}()
+	acquireCtx := <-acquiring
+	cancel()
+	if err := <-borrowed; !errors.Is(err, context.Canceled) || acquireCtx.Err() == nil {
+		t.Errorf("got %v, and %v for the wait in pgxpool; want both to be canceled", err, acquireCtx.Err())
+	}
+}
+
+// acquireTracer reports the context of each wait for a connection.
+type acquireTracer struct {
+	tenantHook
+
+	acquiring chan<- context.Context
+}
+
+func (a acquireTracer) TraceAcquireStart(ctx context.Context, _ *pgxpool.Pool, _ pgxpool.TraceAcquireStartData) context.Context {
+	a.acquiring <- ctx
+	return ctx
+}
+
+func (acquireTracer) TraceAcquireEnd(context.Context, *pgxpool.Pool, pgxpool.TraceAcquireEndData) {}
