@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/scriptdb"
 )
@@ -92,4 +93,27 @@ func TestWriteGivesUpWaitingForTheOnlyWriter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// deadlockedTx fails each query.
+type deadlockedTx struct {
+	NativeTx
+
+	queries int
+}
+
+func (tx *deadlockedTx) Query(context.Context, string, []any, func(func(...any) error) error) error {
+	tx.queries++
+	return errDeadlock
+}
+
+func TestReadIsNotRepeatedInATransactionThatFailed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		db, tx, p := scriptedDatabase(t, PostgreSQL.definition(), nil), new(deadlockedTx), claimOf(1)
+		_, _, err := executor{db: db, table: db.table, tx: tx}.decideByReading(t.Context(), &p, row.KeyArgs(p.Key))
+		if !errors.Is(err, errDeadlock) || tx.queries != 1 {
+			t.Errorf("got %v after %d queries, want the deadlock after 1", err, tx.queries)
+		}
+	})
 }

@@ -205,3 +205,13 @@ func TestListShowsOnlyTheKeyFenceAndFormatOfACorruptRecord(t *testing.T) {
 		t.Errorf("got %+v and %v, want %+v", page.Records, err, want)
 	}
 }
+
+func TestRenewalOfACorruptRecordIsNotTakenForALostClaim(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("order")
+	b.mustClaim(p, driver.DecisionClaimed)
+	b.db.MustExec("UPDATE idem_records SET state = 99")
+	if _, err := b.Renew(t.Context(), renewalOf(p, time.Hour)); !errors.Is(err, driver.ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
+	}
+}

@@ -59,3 +59,15 @@ func TestPurgeRemovesOnlyWhatNoRetryNeeds(t *testing.T) {
 		t.Errorf("%d rows were postponed, want the running key's step link and the recent outcome's erase task", postponed)
 	}
 }
+
+// A second Forget couldn't find the task either, so an error would only hide that the key is free.
+func TestKeyIsForgottenAlthoughItsEraseTaskCannotBeCleared(t *testing.T) {
+	t.Parallel()
+	b, p := setup(t), claimOf("order")
+	claim := b.completeWithStep(p)
+	b.db.MustExec(`CREATE TRIGGER refuse BEFORE UPDATE ON idem_records WHEN old.purge_at >= 5000000000000000000
+		BEGIN SELECT RAISE(ABORT, 'refused'); END`)
+	if res, err := b.Resolve(t.Context(), resolutionOf(p, claim, driver.ResolveForget)); err != nil || !res.Applied {
+		t.Errorf("got %+v and %v, want the key to be forgotten", res, err)
+	}
+}
