@@ -402,3 +402,33 @@ func TestBatchThatWaitsForAStandbyIsNeitherCanceledNorReported(t *testing.T) {
 		}
 	}
 }
+
+// PostgreSQL sends a statement's rows before it commits, so they prove nothing after an error.
+func TestBatchThatFailsAtItsCommitReportsNoSuccess(t *testing.T) {
+	t.Parallel()
+	for _, s := range drivers("postgres") {
+		t.Run(s.driver, func(t *testing.T) {
+			t.Parallel()
+			b := s.open(t)
+			claims, _ := b.claimFullBatch()
+			refuse := b.table + "_refuse"
+			b.db.MustExec("CREATE FUNCTION " + refuse + "() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''refused''; END'")
+			t.Cleanup(func() { b.db.MustExec("DROP FUNCTION " + refuse + " CASCADE") })
+			b.db.MustExec("CREATE CONSTRAINT TRIGGER refuse AFTER INSERT OR UPDATE ON " + b.table +
+				" DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION " + refuse + "()")
+
+			for name, send := range map[string]func(driver.ClaimParams) error{
+				"claim":   func(p driver.ClaimParams) error { return testenv.ErrorOf(b.Claim(t.Context(), claimOf("new "+p.Key.ID))) },
+				"outcome": func(p driver.ClaimParams) error { return testenv.ErrorOf(b.Complete(t.Context(), completionOf(p, "outcome"))) },
+				"renewal": func(p driver.ClaimParams) error { return b.send(t.Context(), batch.Renewal, p) },
+				"step":    func(p driver.ClaimParams) error { return b.send(t.Context(), batch.Step, p) },
+			} {
+				atOnce(claims, func(p driver.ClaimParams) {
+					if err := send(p); err == nil {
+						t.Errorf("the %s for %q succeeded, although nothing was committed", name, p.Key.ID)
+					}
+				})
+			}
+		})
+	}
+}
