@@ -418,8 +418,12 @@ func TestBatchThatFailsAtItsCommitReportsNoSuccess(t *testing.T) {
 				" DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION " + refuse + "()")
 
 			for name, send := range map[string]func(driver.ClaimParams) error{
-				"claim":   func(p driver.ClaimParams) error { return testenv.ErrorOf(b.Claim(t.Context(), claimOf("new "+p.Key.ID))) },
-				"outcome": func(p driver.ClaimParams) error { return testenv.ErrorOf(b.Complete(t.Context(), completionOf(p, "outcome"))) },
+				"claim": func(p driver.ClaimParams) error {
+					return testenv.ErrorOf(b.Claim(t.Context(), claimOf("new "+p.Key.ID)))
+				},
+				"outcome": func(p driver.ClaimParams) error {
+					return testenv.ErrorOf(b.Complete(t.Context(), completionOf(p, "outcome")))
+				},
 				"renewal": func(p driver.ClaimParams) error { return b.send(t.Context(), batch.Renewal, p) },
 				"step":    func(p driver.ClaimParams) error { return b.send(t.Context(), batch.Step, p) },
 			} {
