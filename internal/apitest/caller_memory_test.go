@@ -66,7 +66,7 @@ func TestWrappedFunctionKeepsNoMemoryOfItsCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b, c := new(buffers), new(checkout)
-		op := newOperation(t, idem.AtLeastOnce, savesTenant)
+		op := memoryOperation(t, idem.AtLeastOnce, savesTenant)
 		fields := []string{b.text("Cents")}
 		pay, err := idem.Wrap(op, b.text("checkout"), cartID, func(ctx context.Context, in cart) (string, error) {
 			_, err := c.run(ctx, in)

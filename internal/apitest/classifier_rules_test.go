@@ -15,7 +15,7 @@ import (
 
 func TestMistakesOfTheProgramAreNeverStoredAsOutcome(t *testing.T) {
 	t.Parallel()
-	transfers := newOperation(t, idem.AtMostOnce)
+	transfers := memoryOperation(t, idem.AtMostOnce)
 	_ = idem.Do(t.Context(), "unknown", func(context.Context) error { return context.DeadlineExceeded }, idem.On(transfers))
 	nothing := func(context.Context) error { return nil }
 	useTx := idemsql.InTx(func(context.Context, *sqlx.Tx) (int, error) { return 0, nil })
@@ -31,7 +31,7 @@ func TestMistakesOfTheProgramAreNeverStoredAsOutcome(t *testing.T) {
 		},
 	}
 	for name, mistake := range mistakes {
-		op := newOperation(t, idem.AtLeastOnce)
+		op := memoryOperation(t, idem.AtLeastOnce)
 		if mistake == nil {
 			mistake = func(ctx context.Context) error { return idem.Do(ctx, "pay-42", nothing, idem.On(op)) }
 		}

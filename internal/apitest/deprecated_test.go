@@ -108,7 +108,7 @@ func TestForgetWithIfFenceLeavesAnOutcomeThatArrivedAfterInspect(t *testing.T) {
 
 func TestRecordsReportsWhetherAFailureIsStored(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	for failure, want := range map[error]bool{idem.Permanent(errDeclined): true, context.DeadlineExceeded: false} {
 		if got := op.Records(failure); got != want {
 			t.Errorf("%v: got %v, want %v", failure, got, want)

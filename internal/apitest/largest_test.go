@@ -89,7 +89,7 @@ func TestRedisOptionsRefuseTheLargestInteger(t *testing.T) {
 
 func TestMaxFailuresAcceptsTheLargestInteger(t *testing.T) {
 	t.Parallel()
-	handle, err := idemqueue.Handler(operations.NewOperation(t, idem.AtLeastOnce), "ship", idem.KeyOf(func(id string) string { return id }),
+	handle, err := idemqueue.Handler(operations.MemoryOperation(t, idem.AtLeastOnce), "ship", idem.KeyOf(func(id string) string { return id }),
 		func(context.Context, string) error { return errors.New("the warehouse is down") }, idemqueue.WithMaxFailures(math.MaxInt))
 	testenv.Must(t, err)
 	for range 2 {

@@ -261,7 +261,7 @@ func TestResumeOnceRunsWhatIsDueAndReturns(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		wantError(t, o.op.ResumeOnce(ended), idem.ErrStore)
-		wantError(t, newOperation(t, idem.AtLeastOnce).ResumeOnce(t.Context()), idem.ErrConfig)
+		wantError(t, memoryOperation(t, idem.AtLeastOnce).ResumeOnce(t.Context()), idem.ErrConfig)
 	})
 }
 
@@ -374,7 +374,7 @@ func TestJobThatIsQueuedInTheSecondHalfOfADrainStarts(t *testing.T) {
 
 func TestDrainReturnsIfItsDeadlineHasAlreadyPassed(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	for range 100 { // Drain races with its own timer
@@ -386,7 +386,7 @@ func TestDrainThatIsCanceledEarlySkipsNoJob(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const jobs = 100 // more than can run at once
-		op := newOperation(t, idem.AtLeastOnce)
+		op := memoryOperation(t, idem.AtLeastOnce)
 		registry, err := idem.NewRegistry(op)
 		testenv.Must(t, err)
 		var sent atomic.Int64

@@ -231,14 +231,14 @@ func TestLaterRefusesWhatItCannotStore(t *testing.T) {
 	wantError(t, o.publish(t.Context(), " "), idem.ErrInvalidKey)
 	wantError(t, o.publish(t.Context(), strings.Repeat("x", idem.MaxResumableInput)), idem.ErrConfig)
 
-	_, err := idem.Later(newOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), "publish", cartID, func(context.Context, cart) error { return nil })
+	_, err := idem.Later(memoryOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), "publish", cartID, func(context.Context, cart) error { return nil })
 	wantError(t, err, idem.ErrConfig)
 }
 
 func TestFirstRunOfLaterHasOnlyTheSavedValues(t *testing.T) {
 	t.Parallel()
 	type otherKey struct{}
-	op, seen := newOperation(t, idem.AtLeastOnce), ""
+	op, seen := memoryOperation(t, idem.AtLeastOnce), ""
 	publish, err := idem.Later(op, "publish", cartID, func(ctx context.Context, _ cart) error {
 		seen = fmt.Sprint(ctx.Value(tenantKey{}), " ", ctx.Value(otherKey{}))
 		return nil

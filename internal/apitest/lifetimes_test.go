@@ -74,7 +74,7 @@ func TestResultLastsForItsRetention(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, c := newOperation(t, idem.AtLeastOnce, want.opts...), new(charge)
+			op, c := memoryOperation(t, idem.AtLeastOnce, want.opts...), new(charge)
 			wantCall(t, c, op, nil)
 
 			time.Sleep(pause)
@@ -93,7 +93,7 @@ func TestStoredFailureLastsForItsRetention(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, c := newOperation(t, idem.AtLeastOnce, want.opts...), &charge{Err: idem.Permanent(errDeclined)}
+			op, c := memoryOperation(t, idem.AtLeastOnce, want.opts...), &charge{Err: idem.Permanent(errDeclined)}
 			wantCall(t, c, op, errDeclined)
 
 			time.Sleep(pause)
@@ -107,7 +107,7 @@ func TestTombstoneLastsForItsDurationAfterTheOutcome(t *testing.T) {
 	t.Parallel()
 	aroundLimit(t, "retry", day+week, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
-		op, c := newOperation(t, idem.AtLeastOnce, idem.WithTombstone(week)), new(charge)
+		op, c := memoryOperation(t, idem.AtLeastOnce, idem.WithTombstone(week)), new(charge)
 		wantCall(t, c, op, nil)
 
 		time.Sleep(pause)
@@ -120,7 +120,7 @@ func TestEveryAtMostOnceOutcomeLastsForeverByDefault(t *testing.T) {
 	t.Parallel()
 	for name, failure := range map[string]error{"result": nil, "failure": idem.Permanent(errDeclined), "unknown": context.DeadlineExceeded} {
 		synctest.Test(t, func(t *testing.T) {
-			op, c := newOperation(t, idem.AtMostOnce), &charge{Err: failure}
+			op, c := memoryOperation(t, idem.AtMostOnce), &charge{Err: failure}
 			wantCall(t, c, op, failure)
 
 			time.Sleep(decade)
@@ -141,7 +141,7 @@ func TestUnknownOutcomeLastsForTheRetentionUnderAtMostOnce(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, c := newOperation(t, idem.AtMostOnce, want.opts...), &charge{Err: context.DeadlineExceeded}
+			op, c := memoryOperation(t, idem.AtMostOnce, want.opts...), &charge{Err: context.DeadlineExceeded}
 			wantCall(t, c, op, context.DeadlineExceeded)
 
 			time.Sleep(pause)
@@ -155,9 +155,9 @@ func TestUnknownOutcomeLastsForTheRetentionUnderAtMostOnce(t *testing.T) {
 func TestUnknownOutcomeOfAHeldOrResumableCallLastsForever(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		held := newOperation(t, idem.AtLeastOnce, idem.WithRetention(day), idem.WithFailurePolicy(idem.PolicyHold))
+		held := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(day), idem.WithFailurePolicy(idem.PolicyHold))
 		new(checkout).halfDone(t, held)
-		resumed := newOperation(t, idem.AtMostOnce, idem.WithRetention(day), neverRan, reconcileAtOnce)
+		resumed := memoryOperation(t, idem.AtMostOnce, idem.WithRetention(day), neverRan, reconcileAtOnce)
 		new(checkout).halfDone(t, resumed, idem.Resumable())
 
 		time.Sleep(decade)
@@ -170,7 +170,7 @@ func TestFingerprintOfAReleasedCallWithoutStepsLastsTenMinutes(t *testing.T) {
 	t.Parallel()
 	aroundLimit(t, "other request", 10*time.Minute, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
-		op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(week))
+		op := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(week))
 		timedOut := charge{Err: context.DeadlineExceeded}
 		wantCall(t, &timedOut, op, context.DeadlineExceeded, idem.WithFingerprint("alice"))
 
@@ -185,7 +185,7 @@ func TestRecordOfAReleasedCallWithoutStepsLastsADay(t *testing.T) {
 	for name, retention := range map[string]time.Duration{"short retention": time.Hour, "long retention": week} {
 		aroundLimit(t, name, day, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(retention))
+			op := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(retention))
 			sentKeys := make(map[string]bool)
 			pay := func(ctx context.Context) error {
 				attempt, _ := idem.FromContext(ctx)
@@ -242,7 +242,7 @@ func TestStepsOfAReleasedCallLastForTheRetentionAfterItsLastRun(t *testing.T) {
 	} {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op := newOperation(t, idem.AtLeastOnce, want.opts...)
+			op := memoryOperation(t, idem.AtLeastOnce, want.opts...)
 			steps := &stepCounter{ledger: newBookkeeper(t), err: context.DeadlineExceeded}
 			steps.wantCall(t, op, context.DeadlineExceeded)
 			time.Sleep(want.limit - time.Second)
@@ -338,7 +338,7 @@ func TestStepsOfACorrectedFailureLastTwoDays(t *testing.T) {
 	} {
 		aroundLimit(t, name, c.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
-			op, steps := newOperation(t, idem.AtLeastOnce, idem.WithRetention(week)), new(stepLog)
+			op, steps := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(week)), new(stepLog)
 			_ = idem.Do(t.Context(), firstCart.ID, func(ctx context.Context) error {
 				testenv.Must(t, steps.step(ctx, "reserve", nil))
 				return idem.Permanent(errDeclined)
@@ -371,7 +371,7 @@ func TestStepsLastNoLongerThanTheirCallsStoredFailure(t *testing.T) {
 	t.Parallel()
 	aroundLimit(t, "retry", day, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
-		op := newOperation(t, idem.AtLeastOnce)
+		op := memoryOperation(t, idem.AtLeastOnce)
 		steps := &stepCounter{ledger: newBookkeeper(t), err: idem.Permanent(errDeclined)}
 		steps.wantCall(t, op, errDeclined)
 
@@ -392,7 +392,7 @@ func TestCommitRecordLastsTwoDaysLongerThanTheRetention(t *testing.T) {
 		aroundLimit(t, name, want.limit, func(t *testing.T, pause time.Duration, expired bool) {
 			t.Helper()
 			ledger := newBookkeeper(t)
-			payOut := resumable(t, newOperation(t, idem.AtLeastOnce, want.opts...), ledger.book)
+			payOut := resumable(t, memoryOperation(t, idem.AtLeastOnce, want.opts...), ledger.book)
 			committed := time.Now()
 			ledger.interrupt(t, payOut)
 
@@ -406,7 +406,7 @@ func TestCommitRecordLastsForeverUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ledger := newBookkeeper(t)
-		payOut := resumable(t, newOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), ledger.book)
+		payOut := resumable(t, memoryOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), ledger.book)
 		ledger.interrupt(t, payOut)
 
 		time.Sleep(decade)
@@ -418,7 +418,7 @@ func TestResumeGivesUpADayAfterTheFirstRun(t *testing.T) {
 	t.Parallel()
 	aroundLimit(t, "resumed", day, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
-		op, c := newOperation(t, idem.AtLeastOnce, idem.WithRetention(week)), new(checkout)
+		op, c := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(week)), new(checkout)
 		c.halfDone(t, op, idem.Resumable())
 		time.Sleep(pause / 2)
 		c.down.Store(true)

@@ -37,7 +37,7 @@ func TestOnlyTheCallThatLeavesAnOutcomeUnknownSaysSo(t *testing.T) {
 	t.Parallel()
 	var log testenv.Log
 	var notices []idem.Notice
-	op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices))
+	op := memoryOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices))
 	pay := func() (idem.Result[int], error) {
 		return idem.ExecuteResult(t.Context(), "order-7", timesOut, idem.On(op), idem.WithScope("acme"))
 	}
@@ -72,7 +72,7 @@ func TestUnknownOutcomeIsLoggedWithItsCause(t *testing.T) {
 		"<nil>":    func(context.Context) error { return (*fs.PathError)(nil) }, // its method Error panics
 	} {
 		var log testenv.Log
-		op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()))
+		op := memoryOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()))
 		func() {
 			defer func() { _ = recover() }()
 			_ = idem.Do(t.Context(), "order-7", fn, idem.On(op))
@@ -99,7 +99,7 @@ func TestUnknownOutcomeWithAReconcilerIsLoggedOnceAndSendsNoNotice(t *testing.T)
 	t.Parallel()
 	var log testenv.Log
 	var notices []idem.Notice
-	op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices),
+	op := memoryOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices),
 		reconcileAtOnce, idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, spy.ErrCut }))
 	for range 2 { // the second call asks the reconciler in vain
 		_, _ = idem.Execute(t.Context(), "order-7", timesOut, idem.On(op))
@@ -114,7 +114,7 @@ func TestLogCountsTheUnknownOutcomesThatItLeavesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log testenv.Log
 		var notices []idem.Notice
-		op := newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices))
+		op := memoryOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()), collectingUnknown(&notices))
 		for n := range ratelog.Lines + 7 {
 			_, _ = idem.Execute(t.Context(), strconv.Itoa(n), timesOut, idem.On(op))
 		}
@@ -136,7 +136,7 @@ func TestKeyIsLoggedWholeUpTo255Bytes(t *testing.T) {
 		"two\nlines":             `key="two\nlines" `,
 	} {
 		var log testenv.Log
-		_, _ = idem.Execute(t.Context(), key, timesOut, idem.On(newOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()))))
+		_, _ = idem.Execute(t.Context(), key, timesOut, idem.On(memoryOperation(t, idem.AtMostOnce, idem.WithLogger(log.Logger()))))
 		if len(log.Lines(want)) != 1 {
 			t.Errorf("got the log %q, want %s", log.Lines(), want)
 		}
@@ -164,7 +164,7 @@ func TestOnlyALaterFailureOfAJobIsLoggedAsRepeated(t *testing.T) {
 func TestJobWithAnUnknownOutcomeIsNotSaidToRunAgain(t *testing.T) {
 	t.Parallel()
 	var log testenv.Log
-	events := newOperation(t, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+	events := memoryOperation(t, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
 	publish, err := idem.Later(events, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
 		engine.FromContext(ctx).RefuseStep() // as a step does whose record may have expired
 		return idem.ErrOutcomeUnknown

@@ -27,7 +27,7 @@ func TestFailingReconcilerIsLoggedAtALimitedRate(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var log strings.Builder
-				op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(reconcile), idem.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+				op := memoryOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(reconcile), idem.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 				for range 1 + ratelog.Lines + 5 {
 					_, _ = timeOutWithStepKey(t.Context(), op, "k")
 				}

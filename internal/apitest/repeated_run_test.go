@@ -41,7 +41,7 @@ func TestReconcilerDeclaresNothingAboutTheKey(t *testing.T) {
 			"a success": {found: idem.Succeeded(nil), want: driver.StateCompleted},
 			"not run":   {found: idem.NotRun(), want: driver.StateCompleted},
 		} {
-			op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+			op := memoryOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 				run, _ := idem.FromContext(ctx)
 				testenv.Must(t, declare(run))
 				return row.found, row.err
@@ -59,7 +59,7 @@ func TestReconcilerDeclaresNothingAboutTheKey(t *testing.T) {
 func TestReconcilerSetsTheRetention(t *testing.T) {
 	t.Parallel()
 	for _, found := range []idem.Outcome{idem.Succeeded(nil), idem.NotRun()} {
-		op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+		op := memoryOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 			run, _ := idem.FromContext(ctx)
 			return found, run.Retain(time.Hour)
 		}))
@@ -75,7 +75,7 @@ func TestReconcilerSetsTheRetention(t *testing.T) {
 func TestYoungUnknownOutcomeIsNotReconciled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtMostOnce, neverRan, idem.WithReconcileAfter(time.Hour))
+		op := memoryOperation(t, idem.AtMostOnce, neverRan, idem.WithReconcileAfter(time.Hour))
 		_ = idem.Do(t.Context(), "k", failWith(context.DeadlineExceeded), idem.On(op))
 
 		time.Sleep(20 * time.Minute)
@@ -91,7 +91,7 @@ func TestYoungUnknownOutcomeIsNotReconciled(t *testing.T) {
 func TestResumeWaitsForTheAgeOfAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtMostOnce, neverRan, idem.WithReconcileAfter(time.Hour))
+		op := memoryOperation(t, idem.AtMostOnce, neverRan, idem.WithReconcileAfter(time.Hour))
 		new(checkout).halfDone(t, op, idem.Resumable())
 		resumeFor(t, op, 59*time.Minute)
 		cartRecord(t, op, driver.StateUncertain)

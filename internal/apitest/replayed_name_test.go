@@ -12,7 +12,7 @@ import (
 
 func TestNameOfAReplayedErrorIsNoUnexportedTypeOfIdem(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	var steps stepLog
 
 	// The second run replays the failure of the step, and returns it.

@@ -42,7 +42,7 @@ func TestResumableCallIsReportedOnlyIfItStillFailsAfterTenMinutes(t *testing.T) 
 						notices.Add(1)
 					}
 				}}
-				op := newOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithObserver(observer), idem.WithLogger(log.Logger()))
+				op := memoryOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithObserver(observer), idem.WithLogger(log.Logger()))
 
 				record := func() error { return io.EOF }
 				order, err := idem.Wrap(op, "order", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {

@@ -13,7 +13,7 @@ import (
 
 func TestAdviceToAddAScopeWarnsThatStoredKeysChange(t *testing.T) {
 	t.Parallel()
-	strict := newOperation(t, idem.AtLeastOnce)
+	strict := memoryOperation(t, idem.AtLeastOnce)
 	nothing := func(context.Context) error { return nil }
 
 	var log testenv.Log

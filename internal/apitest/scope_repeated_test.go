@@ -42,7 +42,7 @@ func orderIn(t *testing.T, orders *idem.Operation, path string, opts ...idem.Exe
 	}
 	words := strings.Fields(path)
 	for i := range words {
-		inner, around := call, append(scoped(words[len(words)-1-i]), idem.On(newOperation(t, idem.AtLeastOnce)))
+		inner, around := call, append(scoped(words[len(words)-1-i]), idem.On(memoryOperation(t, idem.AtLeastOnce)))
 		call = func(ctx context.Context) (string, error) { return idem.Execute(ctx, "request", inner, around...) }
 	}
 	return call(t.Context())
@@ -84,7 +84,7 @@ func TestCallersWithRepeatedIDsGetTheirOwnAnswers(t *testing.T) {
 		t.Run(fmt.Sprint(shapes), func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(10) {
-				wantOwnOrders(t, newOperation(t, idem.AtMostOnce, idem.WithLocalCache(100)), seed, shapes...)
+				wantOwnOrders(t, memoryOperation(t, idem.AtMostOnce, idem.WithLocalCache(100)), seed, shapes...)
 			}
 		})
 	}
@@ -103,7 +103,7 @@ func TestCallersWithRepeatedIDsAreKeptApartOnEveryStore(t *testing.T) {
 func TestScopesThatAreInheritedOrRepeatedKeepTheirKey(t *testing.T) {
 	t.Parallel()
 	for path, ids := range map[string]string{"12": "12", "1 2": "12", "1 ^": "1", "1 ^2 ^": "12", "1 2^": "12", "1 1": "1", "1 12 12": "12", "1 1 2": "12", "1 - 1": "1"} {
-		orders := newOperation(t, idem.AtLeastOnce)
+		orders := memoryOperation(t, idem.AtLeastOnce)
 		_, _ = orderAt(t, orders, ids)
 		if got, err := orderIn(t, orders, path); got != "earlier" {
 			t.Errorf("the caller %q got %q, %v, want the record with the scopes %s", path, got, err, ids)
@@ -113,7 +113,7 @@ func TestScopesThatAreInheritedOrRepeatedKeepTheirKey(t *testing.T) {
 
 func TestRecordOfMergedScopesIsUsedOnlyByItsRequest(t *testing.T) {
 	t.Parallel()
-	orders := newOperation(t, idem.AtLeastOnce)
+	orders := memoryOperation(t, idem.AtLeastOnce)
 	_, _ = orderAt(t, orders, "12", idem.WithFingerprint("112"))
 	for path, want := range map[string]string{"112": "earlier", "121": "121"} {
 		if got, err := orderIn(t, orders, path, idem.WithFingerprint(path)); got != want {
@@ -121,7 +121,7 @@ func TestRecordOfMergedScopesIsUsedOnlyByItsRequest(t *testing.T) {
 		}
 	}
 
-	orders = newOperation(t, idem.AtLeastOnce)
+	orders = memoryOperation(t, idem.AtLeastOnce)
 	_, _ = orderAt(t, orders, "12")
 	_, err := orderIn(t, orders, "112")
 	wantError(t, err, idem.ErrOutcomeUnknown)
@@ -131,18 +131,18 @@ func TestOwnerOfTheProgramDoesNotDecideWhoseRecordIsUsed(t *testing.T) {
 	t.Parallel()
 	for _, owner := range []string{"", "worker 3 (nested)", strings.Repeat("ü", driver.MaxOwner)} {
 		named := idem.WithOwner(func(context.Context) string { return owner })
-		orders := newOperation(t, idem.AtLeastOnce, named)
+		orders := memoryOperation(t, idem.AtLeastOnce, named)
 		_, _ = orderAt(t, orders, "12", idem.WithFingerprint(500))
 		if got, err := orderIn(t, orders, "112", idem.WithFingerprint(500)); got != "earlier" {
 			t.Errorf("owner %q: got %q, %v, want the earlier result", owner, got, err)
 		}
-		wantOwnOrders(t, newOperation(t, idem.AtLeastOnce, named), 1, "xx", "xxx")
+		wantOwnOrders(t, memoryOperation(t, idem.AtLeastOnce, named), 1, "xx", "xxx")
 	}
 }
 
 func TestFormerKeyOfMergedScopesIsFollowed(t *testing.T) {
 	t.Parallel()
-	orders := newOperation(t, idem.AtLeastOnce)
+	orders := memoryOperation(t, idem.AtLeastOnce)
 	_, _ = orderAt(t, orders, "v12", idem.WithFingerprint(500))
 	former := idem.WithFormerKey(func(key string, scopes []string) (string, []string) { return key, append([]string{"v"}, scopes...) })
 	if got, err := orderIn(t, orders, "112", former, idem.WithFingerprint(500)); got != "earlier" {
@@ -177,7 +177,7 @@ func TestFormerKeyIsATenantsOwnOnlyIfItIsMadeOfTheTenant(t *testing.T) {
 		"in a part":         {func(key, _ string) string { return "shop-1-" + key }, false},
 		"in a length":       {func(key, _ string) string { return idem.JoinKey("x", key) }, false},
 	} {
-		orders := newOperation(t, idem.AtLeastOnce)
+		orders := memoryOperation(t, idem.AtLeastOnce)
 		order := func(key, receipt string, opts ...idem.ExecuteOption) (string, error) {
 			return idem.Execute(t.Context(), key, func(context.Context) (string, error) { return receipt, nil }, append(opts, idem.On(orders))...)
 		}
@@ -196,7 +196,7 @@ func TestFormerKeyIsATenantsOwnOnlyIfItIsMadeOfTheTenant(t *testing.T) {
 
 func TestFormerScopeStandsForOnlyOneOfEqualScopes(t *testing.T) {
 	t.Parallel()
-	orders := newOperation(t, idem.AtLeastOnce)
+	orders := memoryOperation(t, idem.AtLeastOnce)
 	_, _ = orderAt(t, orders, "1")
 	_, err := orderAt(t, orders, "11", withoutFirstScope)
 	wantError(t, err, idem.ErrConfig)
@@ -205,8 +205,8 @@ func TestFormerScopeStandsForOnlyOneOfEqualScopes(t *testing.T) {
 func TestResumedRunGivesANestedCallTheSameKey(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, pay, north := newOperation(t, idem.AtLeastOnce), new(charge), idem.WithScope("north")
-		payments := newOperation(t, idem.AtMostOnce)
+		op, pay, north := memoryOperation(t, idem.AtLeastOnce), new(charge), idem.WithScope("north")
+		payments := memoryOperation(t, idem.AtMostOnce)
 		order, err := idem.Wrap(op, "order", keyIsInput, afterFirstStep(func(ctx context.Context) (bool, error) {
 			return false, idem.Do(ctx, "invoice", func(ctx context.Context) error {
 				_, err := idem.Execute(ctx, "pay-42", pay.Run, idem.On(payments), idem.WithOuterScope())

@@ -10,7 +10,7 @@ import (
 
 func TestOuterScopeIsRefusedWhereThereIsNone(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	wantError(t, idem.Do(t.Context(), "k", nothing, idem.On(op), idem.WithOuterScope()), idem.ErrConfig)
 	wantError(t, idem.Do(t.Context(), "outer", func(ctx context.Context) error {
 		return idem.Do(ctx, "k", nothing, idem.On(op), idem.WithOuterScope())
@@ -34,7 +34,7 @@ func keysOfSellers(ctx context.Context, key func(context.Context, *idem.Attempt)
 func TestStepsHaveTheirOwnKeysWhichAReconcilerCanCompute(t *testing.T) {
 	t.Parallel()
 	var sent, computed [2]string
-	op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+	op := memoryOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 		run, _ := idem.FromContext(ctx)
 		computed = [2]string{run.StepKey("charge", "ann"), run.StepKey("charge", "bob")}
 		if run.StepKey("charge") != run.DownstreamKey("charge") {

@@ -47,7 +47,7 @@ func TestDeclineIsHiddenWhileAnotherStepMayStillSucceed(t *testing.T) {
 			}))
 		}, true},
 	} {
-		op := newOperation(t, idem.AtLeastOnce, namesDeclined)
+		op := memoryOperation(t, idem.AtLeastOnce, namesDeclined)
 		if err := idem.Do(t.Context(), "k", c.fn, idem.On(op)); errors.Is(err, errDeclined) != c.wantDeclined || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%s: got %v, want the timeout, and the decline: %v", name, err, c.wantDeclined)
 		}
@@ -60,7 +60,7 @@ func TestDeclineIsHiddenWhileAnotherStepMayStillSucceed(t *testing.T) {
 // A transport renders the handler's error before idem stores it.
 func TestPermanentRevealsADeclineBeforeTheFunctionReturns(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce, namesDeclined)
+	op := memoryOperation(t, idem.AtLeastOnce, namesDeclined)
 	var answer error
 	_ = idem.Do(t.Context(), "k", func(ctx context.Context) error {
 		answer = idem.Permanent(sagaStep(ctx, "pay", declinedAndTimedOut))
@@ -77,7 +77,7 @@ func TestStepErrorThatTheFunctionMarksPermanentIsHiddenLikeADecline(t *testing.T
 	refusal := &fs.PathError{Op: "charge", Err: fs.ErrPermission}
 	err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 		return errors.Join(idem.Permanent(failedStep(ctx, "first", refusal)), failedStep(ctx, "second", context.DeadlineExceeded))
-	}, idem.On(newOperation(t, idem.AtLeastOnce)))
+	}, idem.On(memoryOperation(t, idem.AtLeastOnce)))
 
 	if errors.As(err, new(*fs.PathError)) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v, want to find only the timeout in it", err)
@@ -94,7 +94,7 @@ func TestDeclineIsHiddenIfTheCallerCancelsTheOtherStep(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		}))
-	}, idem.On(newOperation(t, idem.AtLeastOnce, namesDeclined)))
+	}, idem.On(memoryOperation(t, idem.AtLeastOnce, namesDeclined)))
 
 	if errors.Is(err, errDeclined) || !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want to find only the cancellation in it", err)

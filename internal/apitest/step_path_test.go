@@ -92,7 +92,7 @@ func TestStepCanceledWithAnotherStepsDeclineIsAHazard(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var log testenv.Log
-			op := newOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithLogger(log.Logger()))
+			op := memoryOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithLogger(log.Logger()))
 			err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 				ctx, cancel := context.WithCancelCause(ctx) // like errgroup.WithContext
 				defer cancel(nil)
@@ -123,7 +123,7 @@ func TestStepCanceledWithAnotherStepsDeclineIsAHazard(t *testing.T) {
 
 func TestSecondAttemptWithItsOwnNameRunsInALaterRun(t *testing.T) {
 	t.Parallel()
-	op, log := newOperation(t, idem.AtLeastOnce, namesDeclined), new(stepLog)
+	op, log := memoryOperation(t, idem.AtLeastOnce, namesDeclined), new(stepLog)
 	err := twice(t, op, func(ctx context.Context, first bool) error {
 		if err := log.step(ctx, "charge", errDeclined); !errors.Is(err, errDeclined) {
 			return err

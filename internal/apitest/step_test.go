@@ -50,7 +50,7 @@ func (j *journey) counts() [3]int64 {
 func TestFinishedStepsRunAgainOnlyAfterTheOutcomeHasExpired(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtLeastOnce)
+		op := memoryOperation(t, idem.AtLeastOnce)
 		failed := false
 		j := &journey{fail: func(after int) error {
 			if after == 1 && !failed {
@@ -165,7 +165,7 @@ func TestUnfinishedKeyKeepsItsStepsWhileItIsRetried(t *testing.T) {
 func TestStepThatRetriesDoNotReachForDaysIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, charges := newOperation(t, idem.AtLeastOnce), 0
+		op, charges := memoryOperation(t, idem.AtLeastOnce), 0
 		for day := range 5 {
 			_ = idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 				if 0 < day && day < 4 {
@@ -184,7 +184,7 @@ func TestStepThatRetriesDoNotReachForDaysIsNotRepeated(t *testing.T) {
 
 func TestStepsWorkWithTheLongestDurations(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce, idem.WithMaxLease(idem.RetainForever-1), idem.WithRetention(idem.RetainForever-1),
+	op := memoryOperation(t, idem.AtLeastOnce, idem.WithMaxLease(idem.RetainForever-1), idem.WithRetention(idem.RetainForever-1),
 		idem.WithTombstone(idem.RetainForever-1))
 	j := new(journey)
 	for _, fail := range []error{context.DeadlineExceeded, nil} {
@@ -233,7 +233,7 @@ func TestStepOfAnotherRequestIsAMismatch(t *testing.T) {
 
 func TestStepsNestAndRunInParallel(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	var inner, leaf atomic.Int64
 	fn := func(fail error) func(context.Context) (int, error) {
 		return func(ctx context.Context) (int, error) {
@@ -265,7 +265,7 @@ func TestStepsNestAndRunInParallel(t *testing.T) {
 
 func TestNestedCallInAStepHasItsOwnSteps(t *testing.T) {
 	t.Parallel()
-	op, runs := newOperation(t, idem.AtLeastOnce), 0
+	op, runs := memoryOperation(t, idem.AtLeastOnce), 0
 	refund := func(ctx context.Context, fail error) error {
 		return idem.Do(ctx, "refund-42", func(ctx context.Context) error {
 			_, err := idem.Step(ctx, "send", func(context.Context) (int, error) { runs++; return 0, nil })
@@ -284,7 +284,7 @@ func TestNestedCallInAStepHasItsOwnSteps(t *testing.T) {
 func TestWrongStepsAreRefused(t *testing.T) {
 	t.Parallel()
 	one := func(context.Context) (int, error) { return 1, nil }
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	_, outside := idem.Step(t.Context(), "a", one)
 	var leaked context.Context
 	says := map[string]error{"outside a protected function": outside}
@@ -339,7 +339,7 @@ func TestFailedStepCanBeTriedAgainInTheSameRun(t *testing.T) {
 
 func TestStepIsRefusedWhileItRuns(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	err := idem.Do(t.Context(), "trip", func(ctx context.Context) error {
 		for range 2 { // when the inner step is refused, the name of the outer one stays in use
 			_, err := idem.Step(ctx, "a", func(context.Context) (int, error) {
@@ -361,7 +361,7 @@ func TestStepIsRefusedWhileItRuns(t *testing.T) {
 
 func TestFinishedStepIsNotRepeatedAfterNotRun(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtMostOnce)
+	op := memoryOperation(t, idem.AtMostOnce)
 	failed := false
 	j := &journey{fail: func(after int) error {
 		if after == 0 && !failed {
@@ -411,7 +411,7 @@ func TestStepWhoseResultCannotBeStoredDoesNotRunAgain(t *testing.T) {
 	}
 
 	for limit, op := range map[string]*idem.Operation{
-		"of the operation": newOperation(t, idem.AtLeastOnce, idem.WithMaxResultSize(100)),
+		"of the operation": memoryOperation(t, idem.AtLeastOnce, idem.WithMaxResultSize(100)),
 		"of the store":     operationOn(t, narrow, idem.AtLeastOnce),
 	} {
 		runs := 0
@@ -441,7 +441,7 @@ func TestStepWhoseResultCannotBeStoredDoesNotRunAgain(t *testing.T) {
 func TestStepsHaveNoTombstone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtLeastOnce, idem.WithTombstone(30*24*time.Hour))
+		op := memoryOperation(t, idem.AtLeastOnce, idem.WithTombstone(30*24*time.Hour))
 		for range 2 {
 			err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 				_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil })
@@ -457,7 +457,7 @@ func TestStepsHaveNoTombstone(t *testing.T) {
 
 func TestDownstreamKeyIsTheSameForEachRunAndDifferentForEachRequest(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	seen := map[string]string{}
 	for name, opts := range map[string][]idem.ExecuteOption{
 		"alice": {idem.WithScope("alice")}, "bob": {idem.WithScope("bob")}, "nobody": nil,
@@ -489,7 +489,7 @@ func TestDownstreamKeyIsTheSameForEachRunAndDifferentForEachRequest(t *testing.T
 func TestReconcileFunctionKnowsTheKeyThatTheProviderGot(t *testing.T) {
 	t.Parallel()
 	charged := ""
-	op := newOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
+	op := memoryOperation(t, idem.AtMostOnce, reconcileAtOnce, idem.WithReconcile(func(ctx context.Context, _ string) (idem.Outcome, error) {
 		run, _ := idem.FromContext(ctx)
 		if key := run.DownstreamKey("charge"); key != charged {
 			t.Errorf("the provider is asked about %q, want %q", key, charged)

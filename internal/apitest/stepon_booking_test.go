@@ -101,7 +101,7 @@ func TestStepThatNeverBeganBooksHoweverOldItsKeyIs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, fails := newBookkeeper(t), true
-		payOut := resumable(t, newOperation(t, idem.AtLeastOnce), l.thenBook(&fails))
+		payOut := resumable(t, memoryOperation(t, idem.AtLeastOnce), l.thenBook(&fails))
 		_ = payOut(t.Context())
 
 		time.Sleep(10 * week)
@@ -114,7 +114,7 @@ func TestStepThatWasOnlyRolledBackBooksAfterWeeks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newBookkeeper(t)
-		payOut := resumable(t, newOperation(t, idem.AtLeastOnce), l.thenBook(new(bool)))
+		payOut := resumable(t, memoryOperation(t, idem.AtLeastOnce), l.thenBook(new(bool)))
 		l.down = true
 		for range week / time.Hour {
 			l.want(t, payOut(t.Context()), idem.ErrStore, 0)
@@ -131,7 +131,7 @@ func TestStepThatMayHaveCommittedNeverBooksAgain(t *testing.T) {
 	for pause, want := range map[time.Duration]error{time.Minute: nil, 2 * 24 * time.Hour: nil, 100 * week: idem.ErrOutcomeUnknown} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newBookkeeper(t)
-			payOut := resumable(t, newOperation(t, idem.AtLeastOnce), l.book)
+			payOut := resumable(t, memoryOperation(t, idem.AtLeastOnce), l.book)
 			l.interrupt(t, payOut)
 
 			l.down = true // a run that is rolled back does not make the step forget the earlier one
@@ -147,7 +147,7 @@ func TestStepThatMayHaveCommittedNeverBooksAgain(t *testing.T) {
 func TestCallWhoseClientLeftDuringItsFirstCommitIsResumed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, op := newBookkeeper(t), newOperation(t, idem.AtLeastOnce)
+		l, op := newBookkeeper(t), memoryOperation(t, idem.AtLeastOnce)
 		l.interrupt(t, resumable(t, op, l.book))
 
 		resumeFor(t, op, time.Minute)
@@ -162,7 +162,7 @@ func TestCallWhoseClientLeftDuringItsFirstCommitIsResumed(t *testing.T) {
 func TestCallWhoseFirstStepWasRolledBackIsNotResumed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, op := newBookkeeper(t), newOperation(t, idem.AtLeastOnce)
+		l, op := newBookkeeper(t), memoryOperation(t, idem.AtLeastOnce)
 		l.down = true
 		err := resumable(t, op, l.book)(t.Context())
 		l.down = false
@@ -175,7 +175,7 @@ func TestCallWhoseFirstStepWasRolledBackIsNotResumed(t *testing.T) {
 func TestBookingBelongsToItsRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, op := newBookkeeper(t), newOperation(t, idem.AtLeastOnce, idem.WithRetention(week), idem.WithFingerprintKey(make([]byte, 32)))
+		l, op := newBookkeeper(t), memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(week), idem.WithFingerprintKey(make([]byte, 32)))
 		call := func(ctx context.Context, opts ...idem.ExecuteOption) error {
 			return idem.Do(ctx, "k", l.book, append(opts, idem.On(op))...)
 		}

@@ -77,7 +77,7 @@ func TestTransactionThatCannotBeHiddenIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	for s, want := range map[*session]int{nil: 0, {running: false}: 0, {running: true}: 1} {
 		got := 0
-		op := newOperation(t, idem.AtLeastOnce, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
+		op := memoryOperation(t, idem.AtLeastOnce, idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 			if n.Kind == idem.NoticeTransaction {
 				got++
 			}

@@ -36,7 +36,7 @@ func checkRefundIsRetried[E error](t *testing.T, decline E) {
 		}
 		return errors.Join(found, failedStep(ctx, "refund", context.DeadlineExceeded))
 	}
-	if isAnswer(t, newOperation(t, idem.AtLeastOnce, idem.Replayable[E]("declined")), saga) {
+	if isAnswer(t, memoryOperation(t, idem.AtLeastOnce, idem.Replayable[E]("declined")), saga) {
 		t.Errorf("the %T was stored, want the refund to be retried", decline)
 	}
 }
@@ -52,7 +52,7 @@ func TestSentinelThatHoldsASliceIsMatchedAndHidesNoOtherError(t *testing.T) {
 		"another value":                  {other, false},
 		"another value before a decline": {errors.Join(other, errDeclined), true},
 	} {
-		op := newOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("funds", sentinel), idem.ReplayableSentinel("declined", errDeclined))
+		op := memoryOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("funds", sentinel), idem.ReplayableSentinel("declined", errDeclined))
 		if got := isAnswer(t, op, func(context.Context) error { return row.err }); got != row.isStored {
 			t.Errorf("%s: stored is %v, want %v", name, got, row.isStored)
 		}

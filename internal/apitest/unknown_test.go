@@ -240,7 +240,7 @@ func TestChangedRecordIsLeftAloneWithoutAnError(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				op := newOperation(t, idem.AtMostOnce, idem.WithRetention(time.Hour))
+				op := memoryOperation(t, idem.AtMostOnce, idem.WithRetention(time.Hour))
 				_, _ = timeOutWithStepKey(t.Context(), op, "k")
 				u := onlyUnknown(t, op)
 				change(t, op)
@@ -319,7 +319,7 @@ func (l *repeatingLister) List(ctx context.Context, p driver.ListParams) (driver
 
 func TestUnknownReadsAllPagesOrFails(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtMostOnce)
+	op := memoryOperation(t, idem.AtMostOnce)
 	for i := range 3 {
 		_, _ = timeOutWithStepKey(t.Context(), op, strconv.Itoa(i))
 	}
@@ -365,7 +365,7 @@ func TestUnknownNeverSilentlyMissesTheRecordOfALongOperationName(t *testing.T) {
 
 func TestUnknownListsAHeldCallButNotItsSteps(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
+	op := memoryOperation(t, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold))
 	_, _ = timeOutWithStepKey(t.Context(), op, "k")
 	if u := onlyUnknown(t, op); u.Key != "k" {
 		t.Errorf("got %+v, want the key k", u)

@@ -12,7 +12,7 @@ import (
 // Under Wrap, that option gives every input the same fingerprint.
 func TestFingerprintBytesAreAdvisedOnlyForExecuteAndDo(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce)
+	op := memoryOperation(t, idem.AtLeastOnce)
 	for _, request := range []any{math.NaN(), "\xff", struct{ cents int }{5}} {
 		err := idem.Do(t.Context(), "k", nothing, idem.On(op), idem.WithFingerprint(request))
 		testenv.WantMessage(t, err, "WithFingerprintBytes if you call Execute or Do")
@@ -22,6 +22,6 @@ func TestFingerprintBytesAreAdvisedOnlyForExecuteAndDo(t *testing.T) {
 func TestWrapWarnsThatRemovingAFormerNameRepeatsCalls(t *testing.T) {
 	t.Parallel()
 	pay := func(_ context.Context, r receipt) (receipt, error) { return r, nil }
-	_, err := idem.Wrap(newOperation(t, idem.AtLeastOnce), "pay", receiptKey, pay, idem.WithFormerName("charge"))
+	_, err := idem.Wrap(memoryOperation(t, idem.AtLeastOnce), "pay", receiptKey, pay, idem.WithFormerName("charge"))
 	testenv.WantMessage(t, err, "WithFormerKey", "earlier calls run again")
 }

@@ -129,7 +129,7 @@ func TestReleasedKeysAndLargeOutcomesAreNotCached(t *testing.T) {
 
 func TestCachedValuesShareNoMemory(t *testing.T) {
 	t.Parallel()
-	op := newOperation(t, idem.AtLeastOnce, idem.WithLocalCache(10))
+	op := memoryOperation(t, idem.AtLeastOnce, idem.WithLocalCache(10))
 	call := func() []string {
 		got, err := idem.Execute(t.Context(), "k", func(context.Context) ([]string, error) { return []string{"a"}, nil }, idem.On(op))
 		testenv.Must(t, err)

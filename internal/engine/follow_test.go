@@ -109,7 +109,7 @@ func TestDuplicateStopsWaitingOnTime(t *testing.T) {
 func TestWaitingDuplicateTakesOverWhenTheFirstCallExceedsMaxLease(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op, began := newOperation(t, idem.AtLeastOnce, idem.WithMaxLease(time.Minute)), time.Now()
+		op, began := memoryOperation(t, idem.AtLeastOnce, idem.WithMaxLease(time.Minute)), time.Now()
 		first := startCall(t.Context(), op, sleeping(time.Hour))
 		testenv.Must(t, call(t.Context(), op, succeed, idem.WithWait(10*time.Minute)))
 		wantEqual(t, "time waited", time.Since(began).Truncate(time.Second), time.Minute)

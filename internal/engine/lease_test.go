@@ -401,7 +401,7 @@ func TestContextThatOutlivesItsFunctionReportsNoLostLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		seen := new(notices)
 		var done func() <-chan struct{}
-		testenv.Must(t, call(t.Context(), newOperation(t, idem.AtLeastOnce, seen.observer()), func(ctx context.Context) error {
+		testenv.Must(t, call(t.Context(), memoryOperation(t, idem.AtLeastOnce, seen.observer()), func(ctx context.Context) error {
 			done = ctx.Done
 			return nil
 		}))

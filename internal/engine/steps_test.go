@@ -33,7 +33,7 @@ func TestNoEffectCoversTheStepsAroundAndInsideItsCaller(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				res, err := idem.ExecuteResult(t.Context(), "pay-42", func(ctx context.Context) (int, error) {
 					return 0, step(ctx, "charge", row.fn)
-				}, idem.On(newOperation(t, idem.AtMostOnce)))
+				}, idem.On(memoryOperation(t, idem.AtMostOnce)))
 				wantMatch(t, err, io.EOF)
 				wantEqual(t, "NoEffect", res.NoEffect, row.want)
 				wantEqual(t, "LeftUnknown", res.LeftUnknown, !row.want)
@@ -57,7 +57,7 @@ func TestLateRetryKnowsThatAnEarlierRunBeganAStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		seen := new(notices)
-		op := newOperation(t, idem.AtLeastOnce, seen.observer())
+		op := memoryOperation(t, idem.AtLeastOnce, seen.observer())
 		_ = call(t.Context(), op, func(ctx context.Context) error { return step(ctx, "charge", returning(io.EOF)) })
 		time.Sleep(engine.StepRetention - time.Hour)
 
@@ -118,7 +118,7 @@ func TestStepsFailureIsKeptLongerOnlyIfTheFallbackMayHaveHadAnEffect(t *testing.
 	t.Parallel()
 	for _, noEffect := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			op := newOperation(t, idem.AtLeastOnce, idem.WithRetention(10*engine.StepRetention))
+			op := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(10*engine.StepRetention))
 			wantMatch(t, call(t.Context(), op, func(ctx context.Context) error {
 				wantMatch(t, step(ctx, "card", returning(errDeclined)), errDeclined)
 				err := idem.Do(ctx, "wallet-42", returning(io.EOF), idem.On(op))

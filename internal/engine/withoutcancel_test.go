@@ -15,8 +15,8 @@ import (
 func TestWithoutCancelTheFunctionOutlivesItsCaller(t *testing.T) {
 	t.Parallel()
 	for _, op := range []*idem.Operation{
-		newOperation(t, idem.AtLeastOnce, idem.WithoutCancel()),
-		newOperation(t, idem.AtMostOnce, idem.WithoutCancel()),
+		memoryOperation(t, idem.AtLeastOnce, idem.WithoutCancel()),
+		memoryOperation(t, idem.AtMostOnce, idem.WithoutCancel()),
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		pay := new(charge)
@@ -69,7 +69,7 @@ func TestWithoutCancelTheFunctionIsCancelledIfItsLeaseIsLost(t *testing.T) {
 func TestWithoutCancelATimeLimitInsideTheFunctionAppliesToItsSteps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtLeastOnce, idem.WithoutCancel())
+		op := memoryOperation(t, idem.AtLeastOnce, idem.WithoutCancel())
 		err := idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, time.Second)
 			defer cancel()
@@ -88,7 +88,7 @@ func TestWithoutCancelATimeLimitInsideTheFunctionAppliesToItsSteps(t *testing.T)
 func TestDrainWaitsForFunctionsThatOutliveTheirCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newOperation(t, idem.AtLeastOnce, idem.WithoutCancel())
+		op := memoryOperation(t, idem.AtLeastOnce, idem.WithoutCancel())
 		finish, done := make(chan struct{}), false
 		go func() {
 			_ = idem.Do(t.Context(), "pay-42", func(context.Context) error {
