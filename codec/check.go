@@ -9,13 +9,13 @@ import (
 )
 
 // checker refuses types whose values would not survive encoding and decoding. Some, such as
-// channels and readers, are not plain data. Others contain data that the codec would silently
-// drop or change.
+// channels and readers, are not plain data. Others contain data that the codec would silently drop
+// or change.
 type checker struct {
 	forms forms
 	tag   tagFunc
-	// nests is true if the codec stores an embedded struct as a nested value when its field
-	// names collide with those of the outer struct.
+	// nests is true if the codec stores an embedded struct as a nested value when its field names
+	// collide with those of the outer struct.
 	nests bool
 	// copies is true if the codec copies an unaddressable value, such as an element of a map, so
 	// that it can call methods with a pointer receiver.
@@ -120,8 +120,8 @@ func (w *walk) entries(t reflect.Type) error {
 	return within("[]", w.value(t.Elem(), false))
 }
 
-// holdsPointer reports whether the map key type t contains pointers. If it does, a decoded key
-// does not equal the original.
+// holdsPointer reports whether the map key type t contains pointers. If it does, a decoded key does
+// not equal the original.
 func holdsPointer(t reflect.Type) bool {
 	switch t.Kind() { //nolint:exhaustive // other kinds cannot contain pointers
 	case reflect.Pointer, reflect.Interface:

@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// dynamicTypes lists the types that can be stored in an empty interface. The first untaggedTypeCount types are stored without a
-// tag, because their first byte tells the type. Any other is stored as a list of two: an extension of type extDynamicTypeTag that holds
-// the index of the type, and the value.
+// dynamicTypes lists the types that can be stored in an empty interface. The first
+// untaggedTypeCount types are stored without a tag, because their first byte tells the type. Any
+// other is stored as a list of two: an extension of type extDynamicTypeTag that holds the index of
+// the type, and the value.
 //
 // The indexes are stored, so new types are added at the end.
 var dynamicTypes = []reflect.Type{
@@ -27,11 +28,12 @@ var dynamicTypes = []reflect.Type{
 
 const untaggedTypeCount = 6
 
-// typeTagPrefix begins the encoding of a value with a type tag. The index of the value's type in dynamicTypes follows it.
+// typeTagPrefix begins the encoding of a value with a type tag. The index of the value's type in
+// dynamicTypes follows it.
 var typeTagPrefix = []byte{0x92, formatFixExt1, extDynamicTypeTag}
 
-// interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an interface, without
-// its elements.
+// interfaceMemoryCost returns about how many bytes of memory a value of t takes behind an
+// interface, without its elements.
 func interfaceMemoryCost(t reflect.Type) int {
 	const emptyContainer = 32
 	if t.Kind() == reflect.Map || t.Kind() == reflect.Slice {

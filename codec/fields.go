@@ -14,9 +14,9 @@ type storedField struct {
 	stored string
 }
 
-// storedFields returns the fields of t that are stored. It includes the fields of embedded
-// structs. But if a field of an embedded struct has the same name as another field, the
-// embedded struct is stored as one field.
+// storedFields returns the fields of t that are stored. It includes the fields of embedded structs.
+// But if a field of an embedded struct has the same name as another field, the embedded struct is
+// stored as one field.
 func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 	var found []storedField
 	inner := map[int][]storedField{} // the fields of each embedded struct, by the index of the struct
@@ -63,9 +63,9 @@ func stores(f reflect.StructField, name string) bool {
 	return name != "-" && (f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct)
 }
 
-// isOptional reports whether the codec leaves out f if its type cannot be stored, instead of returning an error. That applies to
-// fields with the tag json:"-" and to fields whose type holds no data; see [shape.NoData]. SDKs keep errors and HTTP responses in
-// these fields.
+// isOptional reports whether the codec leaves out f if its type cannot be stored, instead of
+// returning an error. That applies to fields with the tag json:"-" and to fields whose type holds
+// no data; see [shape.NoData]. SDKs keep errors and HTTP responses in these fields.
 func isOptional(f reflect.StructField) bool {
 	return f.Tag.Get("json") == "-" || shape.NoData(f.Type)
 }

@@ -33,7 +33,8 @@ func (c *lenientCents) UnmarshalText(text []byte) error {
 	return err
 }
 
-// hexCents has its own stored form, which is a string that UnmarshalText would misread, or nil for zero.
+// hexCents has its own stored form, which is a string that UnmarshalText would misread, or nil for
+// zero.
 type hexCents struct{ lenientCents }
 
 func init() { //nolint:gochecknoinits // msgpack.Register must precede every use of the type
@@ -54,7 +55,8 @@ func init() { //nolint:gochecknoinits // msgpack.Register must precede every use
 	})
 }
 
-// readAs stores a struct whose field holds old, and reads it into a struct whose field has the type New.
+// readAs stores a struct whose field holds old, and reads it into a struct whose field has the type
+// New.
 func readAs[New, Old any](t *testing.T, old Old) (New, error) {
 	t.Helper()
 	data, err := codec.MessagePack().Append(nil, &struct{ Field Old }{old})

@@ -7,10 +7,11 @@ import (
 
 // guardedReader is the input of a type that decodes itself with vmihailenco/msgpack.
 //
-// When that package expects a map but finds an extension, it reads the extension's payload as the map, and allocates space for
-// the declared number of entries. The payload of a timestamp may begin with any byte, so the data alone does not show the
-// mistake. But the package reads a header with ReadByte and a payload with Read. So ReadByte returns an error at the start of a
-// payload that begins like a map but is not a valid one.
+// When that package expects a map but finds an extension, it reads the extension's payload as the
+// map, and allocates space for the declared number of entries. The payload of a timestamp may begin
+// with any byte, so the data alone does not show the mistake. But the package reads a header with
+// ReadByte and a payload with Read. So ReadByte returns an error at the start of a payload that
+// begins like a map but is not a valid one.
 type guardedReader struct {
 	bytes.Reader
 

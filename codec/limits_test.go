@@ -95,7 +95,8 @@ func TestWritingAndReadingHaveTheSameMemoryLimit(t *testing.T) {
 	wantSameMemoryLimit(t, Fee{cents: 5})
 }
 
-// wantSameMemoryLimit stores as much padding as possible before last, so that last is what reaches the limit.
+// wantSameMemoryLimit stores as much padding as possible before last, so that last is what reaches
+// the limit.
 func wantSameMemoryLimit[T any](t *testing.T, last T) {
 	t.Helper()
 	type padding = omitEmpty[[40]byte]
@@ -114,8 +115,9 @@ func wantSameMemoryLimit[T any](t *testing.T, last T) {
 
 func TestEmptyContainersInInterfacesKeepTheirMemoryLimit(t *testing.T) {
 	t.Parallel()
-	// Each container's stored byte pays for the container, but not for the interface around it. Those interfaces must fit into
-	// the fixed allowance, plus what the list's three-byte header adds.
+	// Each container's stored byte pays for the container, but not for the interface around it.
+	// Those interfaces must fit into the fixed allowance, plus what the list's three-byte header
+	// adds.
 	const allowance = 32<<10 + 3*32
 	most := allowance / int(reflect.TypeFor[any]().Size())
 	for _, empty := range []any{[]any{}, map[string]any{}} {

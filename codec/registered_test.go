@@ -8,7 +8,8 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// Decimal doesn't store its scale, so a decoder that reads into a zero value silently changes the number.
+// Decimal doesn't store its scale, so a decoder that reads into a zero value silently changes the
+// number.
 type Decimal struct{ Units, Scale int64 }
 
 func (d Decimal) MarshalText() ([]byte, error) { return strconv.AppendInt(nil, d.Units, 10), nil }
@@ -20,7 +21,8 @@ func (d *Decimal) UnmarshalText(text []byte) (err error) {
 
 func hundredths(units int64) *Decimal { return &Decimal{Units: units, Scale: 2} }
 
-// These types differ in what their registered encoders write, which decides whether the pointer is allocated before it's read.
+// These types differ in what their registered encoders write, which decides whether the pointer is
+// allocated before it's read.
 type (
 	feeAsInteger  struct{ *Decimal }
 	feeAsString   struct{ *Decimal }
@@ -34,7 +36,8 @@ type (
 	}
 )
 
-// registerReplacing follows docs/reference/replays.md: its decoder overwrites the whole value with the one that read returns.
+// registerReplacing follows docs/reference/replays.md: its decoder overwrites the whole value with
+// the one that read returns.
 func registerReplacing[T any](write func(*msgpack.Encoder, T) error, read func(*msgpack.Decoder) (T, error)) {
 	var zero T
 	msgpack.Register(zero, func(e *msgpack.Encoder, v reflect.Value) error {

@@ -26,8 +26,9 @@ import (
 
 func pointerTo[T any](v T) *T { return &v }
 
-// A new version of Go can give a type a method such as MarshalText, which changes how it's stored. If this test fails, keep
-// the bytes below, and have the codec go on writing them, as netaddress.go does.
+// A new version of Go can give a type a method such as MarshalText, which changes how it's stored.
+// If this test fails, keep the bytes below, and have the codec go on writing them, as netaddress.go
+// does.
 func TestStoredBytesOfStandardTypesDoNotDependOnGo(t *testing.T) {
 	t.Parallel()
 	instant := time.Date(2030, 1, 2, 3, 4, 5, 6, time.UTC)
@@ -77,7 +78,8 @@ func TestStoredBytesOfStandardTypesDoNotDependOnGo(t *testing.T) {
 	}
 }
 
-// checkDecodesTo compares values by their text if they have one, because equal numbers and patterns can differ internally.
+// checkDecodesTo compares values by their text if they have one, because equal numbers and patterns
+// can differ internally.
 func checkDecodesTo(t *testing.T, data []byte, want any) {
 	t.Helper()
 	got := reflect.New(reflect.TypeOf(want).Elem()).Interface()

@@ -1,4 +1,5 @@
-// Released programs wrote and read the bytes in these tables, so never change a row to match new code.
+// Released programs wrote and read the bytes in these tables, so never change a row to match new
+// code.
 
 package codec_test
 

@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A time is stored as an extension of type 1. It contains the seconds since 1970 (8 bytes) and
-// the nanoseconds (4 bytes). If the time is not in UTC, the offset in seconds (4 bytes) and the
-// abbreviation of the time zone follow. MessagePack's own timestamp (type -1) has no time zone,
-// and is read as UTC.
+// A time is stored as an extension of type 1. It contains the seconds since 1970 (8 bytes) and the
+// nanoseconds (4 bytes). If the time is not in UTC, the offset in seconds (4 bytes) and the
+// abbreviation of the time zone follow. MessagePack's own timestamp (type -1) has no time zone, and
+// is read as UTC.
 const (
 	extTime       = 1
 	extTimestamp  = 0xff
@@ -74,9 +74,9 @@ func readTime(d *decoder, v reflect.Value) error {
 	return nil
 }
 
-// locationForZone returns the location for the stored zone of t. It returns time.Local if the stored
-// offset and abbreviation match the local zone at t, UTC if no zone was stored, and otherwise a
-// fixed zone.
+// locationForZone returns the location for the stored zone of t. It returns time.Local if the
+// stored offset and abbreviation match the local zone at t, UTC if no zone was stored, and
+// otherwise a fixed zone.
 func (d *decoder) locationForZone(t time.Time, zone []byte) *time.Location {
 	if len(zone) == 0 {
 		return time.UTC

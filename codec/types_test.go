@@ -62,7 +62,8 @@ type selfCoded[T any] struct{ value T }
 func (s *selfCoded[T]) EncodeMsgpack(e *msgpack.Encoder) error { return e.Encode(s.value) }
 func (s *selfCoded[T]) DecodeMsgpack(d *msgpack.Decoder) error { return d.Decode(&s.value) }
 
-// extensionByte reads the first byte of an extension in the way that the msgpack package reads a header.
+// extensionByte reads the first byte of an extension in the way that the msgpack package reads a
+// header.
 type extensionByte struct{ first byte }
 
 func (b *extensionByte) DecodeMsgpack(d *msgpack.Decoder) (err error) {
@@ -115,7 +116,8 @@ type (
 func (*generatedModel) UnmarshalJSON([]byte) error     { return nil }
 func (m *opaqueModel) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, &m.x) }
 
-// binaryOnly can't encode its zero value, so the codec can't tell whether a stored string is its text.
+// binaryOnly can't encode its zero value, so the codec can't tell whether a stored string is its
+// text.
 type binaryOnly struct{ rejectsText }
 
 func (*binaryOnly) MarshalBinary() ([]byte, error) { return nil, errRejected }

@@ -77,9 +77,10 @@ func writeFloat(e *encoder, v reflect.Value) error {
 	return nil
 }
 
-// lengthFormats holds the MessagePack format bytes for one kind of variable-length value, such as strings. A length below
-// fixLimit is a part of the first byte. A longer length follows the first byte, and takes one, two or four bytes. format8 is 0 if
-// this kind has no format with a one-byte length.
+// lengthFormats holds the MessagePack format bytes for one kind of variable-length value, such as
+// strings. A length below fixLimit is a part of the first byte. A longer length follows the first
+// byte, and takes one, two or four bytes. format8 is 0 if this kind has no format with a one-byte
+// length.
 type lengthFormats struct {
 	fixFormat, fixLimit         int
 	format8, format16, format32 byte
@@ -135,8 +136,8 @@ func writeBytes(e *encoder, v reflect.Value) error {
 	return err
 }
 
-// enterContainer increments e.depth at the start of a list or map, and fails beyond maxDepth. The caller
-// decrements e.depth at the end of the list or map.
+// enterContainer increments e.depth at the start of a list or map, and fails beyond maxDepth. The
+// caller decrements e.depth at the end of the list or map.
 func (e *encoder) enterContainer() error {
 	if e.depth++; e.depth > maxDepth {
 		return errTooDeep

@@ -12,12 +12,13 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A driver that stores a record under the right key can still mishandle that key in an index, a search pattern, a cursor, or a
-// step's link to its parent. The checks in this file send awkward keys through every call that takes or returns a key or a scope.
-// Each one is part of the case whose rule it checks.
+// A driver that stores a record under the right key can still mishandle that key in an index, a
+// search pattern, a cursor, or a step's link to its parent. The checks in this file send awkward
+// keys through every call that takes or returns a key or a scope. Each one is part of the case
+// whose rule it checks.
 
-// awkwardKeys returns keys that are easily confused, truncated, or misread. Since each key costs several
-// requests in several cases, the list has only one or two of each kind.
+// awkwardKeys returns keys that are easily confused, truncated, or misread. Since each key costs
+// several requests in several cases, the list has only one or two of each kind.
 func awkwardKeys() []driver.Key {
 	long := strings.Repeat("k", driver.MaxKeyPart-1)
 	keys := []driver.Key{
@@ -61,7 +62,8 @@ func awkwardIDsByScope() map[string][]string {
 	return ids
 }
 
-// awkwardClaims returns a copy of p for each awkward key, with a new token. If p has an input, each copy gets its own.
+// awkwardClaims returns a copy of p for each awkward key, with a new token. If p has an input, each
+// copy gets its own.
 func awkwardClaims(p driver.ClaimParams) (claims []driver.ClaimParams) {
 	for _, k := range awkwardKeys() {
 		claim := withNewToken(p)
@@ -77,7 +79,8 @@ func awkwardClaims(p driver.ClaimParams) (claims []driver.ClaimParams) {
 // bytesOfKey returns bytes that identify k, for use as an input or outcome.
 func bytesOfKey(k driver.Key) []byte { return []byte("for " + k.String()) }
 
-// lastingCompleteParams returns a completion that outlasts a case on a slow store, with an outcome that identifies its key.
+// lastingCompleteParams returns a completion that outlasts a case on a slow store, with an outcome
+// that identifies its key.
 func lastingCompleteParams(p driver.ClaimParams) driver.CompleteParams {
 	c := completeParams(p)
 	c.Outcome = bytesOfKey(p.Key)
@@ -94,7 +97,8 @@ func (s *suite) wantAwkwardKeyGranted(p driver.ClaimParams) driver.ClaimResult {
 	return res
 }
 
-// wantCallsToFindAwkwardKeys checks that Renew, Release, Inspect, and Resolve use the same record as Claim.
+// wantCallsToFindAwkwardKeys checks that Renew, Release, Inspect, and Resolve use the same record
+// as Claim.
 func (s *suite) wantCallsToFindAwkwardKeys() {
 	claims := awkwardClaims(s.claimParams())
 	fences := make([]int64, len(claims))
@@ -127,7 +131,8 @@ func (s *suite) wantCallsToFindAwkwardKeys() {
 	}
 }
 
-// wantTransactionsToFindAwkwardKeys checks that Transact gives each key its own record, which is the one that Claim finds.
+// wantTransactionsToFindAwkwardKeys checks that Transact gives each key its own record, which is
+// the one that Claim finds.
 func (s *suite) wantTransactionsToFindAwkwardKeys() {
 	claims := awkwardClaims(exactlyOnceClaim(""))
 	for _, p := range claims {
@@ -173,7 +178,8 @@ func (s *suite) wantAwkwardKeysListed() {
 	}
 }
 
-// wantKeysOfScope checks that a call returned exactly the expected keys from one scope. wantIDs must be sorted.
+// wantKeysOfScope checks that a call returned exactly the expected keys from one scope. wantIDs
+// must be sorted.
 func (s *suite) wantKeysOfScope(call string, got []driver.Key, scope string, wantIDs []string) {
 	var ids []string
 	for _, k := range got {
@@ -188,7 +194,8 @@ func (s *suite) wantKeysOfScope(call string, got []driver.Key, scope string, wan
 	}
 }
 
-// wantAwkwardKeysUnfinished checks that Unfinished returns every awkward key under its own scope, with its own input.
+// wantAwkwardKeysUnfinished checks that Unfinished returns every awkward key under its own scope,
+// with its own input.
 func (s *suite) wantAwkwardKeysUnfinished(count bool) {
 	r, _ := driver.As[driver.Resumer](s.d)
 	for scope, want := range inKeyOrder(awkwardIDsByScope()) {
@@ -231,7 +238,8 @@ func (s *suite) wantAwkwardKeysScheduled() {
 	s.wantAwkwardKeysUnfinished(false)
 }
 
-// wantAwkwardKeysPostponed checks that each released key is unfinished, and can be postponed exactly once.
+// wantAwkwardKeysPostponed checks that each released key is unfinished, and can be postponed
+// exactly once.
 func (s *suite) wantAwkwardKeysPostponed() {
 	claims := awkwardClaims(resumableClaim("", time.Hour))
 	fences := make([]int64, len(claims))
@@ -259,7 +267,8 @@ type awkwardStep struct {
 	claim driver.ClaimParams
 }
 
-// finishAwkwardSteps claims each awkward key with a copy of parent, and stores a step with an awkward name and a short retention.
+// finishAwkwardSteps claims each awkward key with a copy of parent, and stores a step with an
+// awkward name and a short retention.
 func (s *suite) finishAwkwardSteps(parent driver.ClaimParams) (steps []awkwardStep) {
 	parent.KeepSteps = true
 	for i, p := range awkwardClaims(parent) {
@@ -298,7 +307,8 @@ func (s *suite) wantAwkwardStepsForgotten() {
 	s.wantStoreContains("a step of a forgotten key with special characters", result, false)
 }
 
-// wantAwkwardOutcomesErased checks that Purge finds each key, which it may have to read back from an index.
+// wantAwkwardOutcomesErased checks that Purge finds each key, which it may have to read back from
+// an index.
 func (s *suite) wantAwkwardOutcomesErased() {
 	outcome := uniqueOutcome()
 	for _, p := range awkwardClaims(s.claimParams()) {

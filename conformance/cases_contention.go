@@ -45,8 +45,8 @@ var contentionCases = []testCase{
 	},
 }
 
-// wantOneOfManyGranted sends many concurrent copies of p, each with its own token. It checks that one is
-// granted and that the rest receive the given decision.
+// wantOneOfManyGranted sends many concurrent copies of p, each with its own token. It checks that
+// one is granted and that the rest receive the given decision.
 func (s *suite) wantOneOfManyGranted(p driver.ClaimParams, others driver.Decision) {
 	const n = 64
 	handles := s.openHandles(4)

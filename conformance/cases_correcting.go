@@ -102,7 +102,8 @@ func correctionChecksFromState(s *suite) {
 	}
 }
 
-// makeUnfinishedKey leaves a key unfinished in StateClaimed or StateReleased, and returns its claim.
+// makeUnfinishedKey leaves a key unfinished in StateClaimed or StateReleased, and returns its
+// claim.
 func (s *suite) makeUnfinishedKey(state driver.State) (driver.ClaimParams, driver.ClaimResult) {
 	p := resumableClaim(state.String(), time.Millisecond)
 	won := s.wantGranted(p)

@@ -59,7 +59,8 @@ func (s *suite) storeUniqueOutcome(id string, retention, tombstone time.Duration
 	return p, fence, c.Outcome
 }
 
-// wantTombstone checks that the key still refuses to run, and that its tombstone has the fingerprint of p.
+// wantTombstone checks that the key still refuses to run, and that its tombstone has the
+// fingerprint of p.
 func (s *suite) wantTombstone(p driver.ClaimParams) {
 	if got := s.wantDecision(driver.DecisionExpired, withNewToken(p)).Fingerprint; !bytes.Equal(got, p.Fingerprint) {
 		s.Errorf("the tombstone has the fingerprint %q, want %q", got, p.Fingerprint)
@@ -112,8 +113,8 @@ func purgeErasesOutcomes(s *suite) {
 	}
 }
 
-// wantPostponedErasures checks that a purge that comes too early doesn't make the driver lose track of an outcome. Each key is
-// first due after formerLife, and its outcome then lasts for a day.
+// wantPostponedErasures checks that a purge that comes too early doesn't make the driver lose track
+// of an outcome. Each key is first due after formerLife, and its outcome then lasts for a day.
 func (s *suite) wantPostponedErasures() {
 	tombstones := map[string]time.Duration{"with a tombstone": driver.RetainForever}
 	if s.deletesExpiredOutcome() {
@@ -142,9 +143,9 @@ func (s *suite) wantPostponedErasures() {
 	}
 }
 
-// deletesExpiredOutcome reports whether an ordinary record disappears after the clock moves. It won't if the
-// store deletes records by a clock that Advance can't move. Reporting that is left to the
-// purging/deletes-what-is-over case.
+// deletesExpiredOutcome reports whether an ordinary record disappears after the clock moves. It
+// won't if the store deletes records by a clock that Advance can't move. Reporting that is left to
+// the purging/deletes-what-is-over case.
 func (s *suite) deletesExpiredOutcome() bool {
 	_, _, outcome := s.storeUniqueOutcome("ordinary", formerLife, 0)
 	s.waitForExpiry(severalWeeks)

@@ -43,7 +43,8 @@ func firstFenceIsStoreTime(s *suite) {
 	}
 }
 
-// risingFenceChecker returns a function that checks that each claim has a higher fence than the previous one.
+// risingFenceChecker returns a function that checks that each claim has a higher fence than the
+// previous one.
 func (s *suite) risingFenceChecker() func(after string, res driver.ClaimResult) {
 	var last int64
 	return func(after string, res driver.ClaimResult) {

@@ -12,9 +12,9 @@ import (
 )
 
 // These cases look for leaked goroutines. A goroutine inherits its creator's profiler labels, which
-// distinguishes one case's goroutines from any in cases running at the same time. A connection pool may start a
-// few goroutines when it opens a connection. Those are tolerated, because their number doesn't grow with each
-// call.
+// distinguishes one case's goroutines from any in cases running at the same time. A connection pool
+// may start a few goroutines when it opens a connection. Those are tolerated, because their number
+// doesn't grow with each call.
 
 var goroutineCases = []testCase{
 	{
@@ -36,8 +36,9 @@ const (
 	goroutineExitTimeout = longDuration      // how long goroutines may take to exit
 )
 
-// checkNoGoroutineLeak makes several rounds of calls and passes as soon as one round adds fewer than
-// leakThreshold goroutines. It allows several rounds because the first ones may be filling connection pools.
+// checkNoGoroutineLeak makes several rounds of calls and passes as soon as one round adds fewer
+// than leakThreshold goroutines. It allows several rounds because the first ones may be filling
+// connection pools.
 func (s *suite) checkNoGoroutineLeak(call func(ctx context.Context, n int)) {
 	label := newID()
 	before := 0
@@ -73,8 +74,8 @@ func (s *suite) countRemainingGoroutines(label string, enough int) (n int) {
 	}
 }
 
-// goroutineStacks returns stack traces for the goroutines that carry label. Each trace starts with the number
-// of goroutines that share it.
+// goroutineStacks returns stack traces for the goroutines that carry label. Each trace starts with
+// the number of goroutines that share it.
 func goroutineStacks(label string) string {
 	var all strings.Builder
 	_ = pprof.Lookup("goroutine").WriteTo(&all, 1)   // never fails
@@ -88,8 +89,8 @@ func goroutineStacks(label string) string {
 	return strings.Join(some, "\n\n")
 }
 
-// withEachContextEnding calls f four times: with a live context, one that's already canceled, one that's
-// canceled during the call, and one with a short deadline.
+// withEachContextEnding calls f four times: with a live context, one that's already canceled, one
+// that's canceled during the call, and one with a short deadline.
 func withEachContextEnding(ctx context.Context, f func(ctx context.Context)) {
 	f(ctx)
 	for _, end := range []func(cancel context.CancelFunc){
@@ -106,7 +107,8 @@ func withEachContextEnding(ctx context.Context, f func(ctx context.Context)) {
 	f(ctx)
 }
 
-// callEveryMethod calls Claim, Renew, Complete, and Release. It ignores their results, which other cases check.
+// callEveryMethod calls Claim, Renew, Complete, and Release. It ignores their results, which other
+// cases check.
 func (s *suite) callEveryMethod(ctx context.Context, n int) {
 	p := s.claimParams()
 	p.Key = key(fmt.Sprint("call ", n))

@@ -36,7 +36,8 @@ var hideTransactionCases = []testCase{
 
 var errRollBack = errors.New("roll back")
 
-// tryWriteWithTxHidden tries to write an effect as an AtLeastOnce function would, and reports whether it succeeded.
+// tryWriteWithTxHidden tries to write an effect as an AtLeastOnce function would, and reports
+// whether it succeeded.
 func (s *suite) tryWriteWithTxHidden(ctx context.Context, id string) bool {
 	defer func() { _ = recover() }() // Effect may panic if the context carries no transaction
 
@@ -81,8 +82,8 @@ func hidingKeepsInnerTransaction(s *suite) {
 	s.wantEffects(id, 0)
 }
 
-// findTransaction calls FindTransaction and checks that the returned context carries a transaction, or doesn't
-// if want is false.
+// findTransaction calls FindTransaction and checks that the returned context carries a transaction,
+// or doesn't if want is false.
 func (s *suite) findTransaction(ctx context.Context, want bool) context.Context {
 	f, _ := driver.As[driver.TransactionFinder](s.d)
 	ctx = f.FindTransaction(ctx)

@@ -19,8 +19,8 @@ var inputCases = []testCase{
 	},
 }
 
-// largestInput returns the largest input that the engine would send, made of bytes that don't compress. The
-// engine applies the outcome size limit to inputs too.
+// largestInput returns the largest input that the engine would send, made of bytes that don't
+// compress. The engine applies the outcome size limit to inputs too.
 func (s *suite) largestInput() []byte {
 	size := idem.MaxResumableInput
 	if s.caps.MaxOutcome > 0 {

@@ -178,7 +178,8 @@ func (s *suite) listStates(p driver.ListParams) map[driver.Key]driver.State {
 	return states
 }
 
-// listRecords pages through List and returns the records by key. It checks that no page exceeds Limit.
+// listRecords pages through List and returns the records by key. It checks that no page exceeds
+// Limit.
 func (s *suite) listRecords(p driver.ListParams) map[driver.Key]driver.Record {
 	l, _ := driver.As[driver.Lister](s.d)
 	all := make(map[driver.Key]driver.Record)

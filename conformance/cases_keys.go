@@ -32,8 +32,8 @@ var keyCases = []testCase{
 	},
 }
 
-// wantDistinctRecords checks that each key has its own record. It completes each with a different outcome, and reads them all
-// again.
+// wantDistinctRecords checks that each key has its own record. It completes each with a different
+// outcome, and reads them all again.
 func (s *suite) wantDistinctRecords(keys []driver.Key) {
 	seen := make(map[driver.Key]bool)
 	for _, k := range keys {
@@ -43,8 +43,9 @@ func (s *suite) wantDistinctRecords(keys []driver.Key) {
 		seen[k] = true
 	}
 	each := func(f func(i int, p driver.ClaimParams)) {
-		// The callers are only there for speed. In a bubble, they would make each run different, and with a single
-		// writer, they would starve each other of the write lock until one of them gets ErrBusy.
+		// The callers are only there for speed. In a bubble, they would make each run different,
+		// and with a single writer, they would starve each other of the write lock until one of
+		// them gets ErrBusy.
 		callers := 16
 		if s.h.Bubble || s.caps.SingleWriter {
 			callers = 1

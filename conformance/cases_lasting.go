@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// These cases check that no record is deleted early. They follow the contract, with one story for each call
-// that sets or changes when a record may be deleted. timeline.go explains how stories are played.
+// These cases check that no record is deleted early. They follow the contract, with one story for
+// each call that sets or changes when a record may be deleted. timeline.go explains how stories are
+// played.
 var lastingCases = []testCase{
 	{
 		"lasting/leases",
@@ -78,7 +79,8 @@ var lastingCases = []testCase{
 	},
 }
 
-// renewedLease is longer than FenceMemory, so a deletion time that ignores the renewal is too early.
+// renewedLease is longer than FenceMemory, so a deletion time that ignores the renewal is too
+// early.
 const renewedLease = 2 * time.Hour
 
 // The functions below set up a key as the first part of a story.
@@ -110,8 +112,8 @@ func (k *storyKey) briefTombstone() time.Duration {
 	return 0
 }
 
-// freeKeys lists the ways a key can become available to any claim. All but the first two leave a record with an
-// early deletion time, which the next claim has to replace.
+// freeKeys lists the ways a key can become available to any claim. All but the first two leave a
+// record with an early deletion time, which the next claim has to replace.
 var freeKeys = []story{
 	{name: "a new key"},
 	{name: "another new key"}, // neighbors use opposite handles, so the most common write is tried on both with each duration
@@ -140,7 +142,8 @@ var claimableKeys = slices.Concat(freeKeys, []story{
 	{name: "an unfinished key", needs: needs{declaresAtLeastOnce, isResumer}, before: releaseUnfinished},
 })
 
-// resolvableKey pairs a story's first part with the ResolveParams.From that matches the record it leaves.
+// resolvableKey pairs a story's first part with the ResolveParams.From that matches the record it
+// leaves.
 type resolvableKey struct {
 	story
 	from driver.State
@@ -235,9 +238,9 @@ var crashStories = slices.Concat(
 			k.claim(withTombstone(k.takeOverClaim(formerLife), finite(d)))
 			k.expectFor(plus(longDuration+formerLife, d), k.continuesGeneration)
 		}},
-		// The contract promises this claim's retention only "if nothing else happens to the record", so after a
-		// renewal, it may still count from the end of the first lease. That's why the engine adds the longest
-		// lease to the retention.
+		// The contract promises this claim's retention only "if nothing else happens to the
+		// record", so after a renewal, it may still count from the end of the first lease. That's
+		// why the engine adds the longest lease to the retention.
 		{name: "Claim, Renew, and a crash", write: func(k *storyKey, d time.Duration) {
 			k.claim(k.takeOverClaim(d))
 			k.renew(renewedLease)
@@ -303,7 +306,8 @@ var outcomeStories = slices.Concat(
 		k.expectFor(d, k.hasOutcome)
 	}}),
 	[]story{
-		// In the next two stories, the claim's deletion time is almost right, so a driver may be tempted to keep it.
+		// In the next two stories, the claim's deletion time is almost right, so a driver may be
+		// tempted to keep it.
 		{
 			name:   "Complete after the lease, with the retention of the claim",
 			before: func(k *storyKey) { k.claim(withRetention(k.briefClaim(), k.span)) },

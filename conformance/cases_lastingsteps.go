@@ -27,7 +27,8 @@ func crashWithStep(k *storyKey) { k.claimWithStep(k.takeOverClaim(formerLife)) }
 
 func crashGuardedWithStep(k *storyKey) { k.claimWithStep(k.guardedClaim(formerLife)) }
 
-// hasSteps returns an error unless each step is replayed and listed, and the key is reserved for their request.
+// hasSteps returns an error unless each step is replayed and listed, and the key is reserved for
+// their request.
 func (k *storyKey) hasSteps() error {
 	if err := k.replaysSteps(); err != nil {
 		return err
@@ -54,7 +55,8 @@ func (k *storyKey) replaysSteps() error {
 	return nil
 }
 
-// expectStepsFor expects the steps to last until d after the write, at which point the key itself has to pass check.
+// expectStepsFor expects the steps to last until d after the write, at which point the key itself
+// has to pass check.
 func (k *storyKey) expectStepsFor(d time.Duration, check func() error) {
 	for _, sweepAt := range []time.Duration{formerLife, 3 * day} {
 		if sweepAt < d {

@@ -22,8 +22,8 @@ func releaseUnfinished(k *storyKey) {
 
 func crashGuardedWithInput(k *storyKey) { k.claim(k.withInput(k.guardedClaim(formerLife))) }
 
-// expectUnfinishedForever expects the key to stay unfinished until the horizon. It also checks partway there,
-// because a driver may clean up its index while listing keys.
+// expectUnfinishedForever expects the key to stay unfinished until the horizon. It also checks
+// partway there, because a driver may clean up its index while listing keys.
 func (k *storyKey) expectUnfinishedForever() {
 	k.expectFor(2*monthsLong, k.isUnfinished)
 	k.expectFor(horizon, k.isUnfinished)
@@ -104,7 +104,8 @@ func postponeStory(k *storyKey, d time.Duration) {
 	k.expectUnfinishedForever()
 }
 
-// giveUpStory checks that an operator can still run a call with its input years after it was given up.
+// giveUpStory checks that an operator can still run a call with its input years after it was given
+// up.
 func giveUpStory(k *storyKey, _ time.Duration) {
 	found, err := k.findUnfinished()
 	if err != nil {

@@ -57,8 +57,9 @@ func lateCompleteRacesWithTakeover(s *suite) {
 	}
 }
 
-// raceLateOwnerWithTakeover runs several rounds in which an owner with an expired lease makes its call while
-// others claim the key. checkRound receives the owner's error and the claims that were granted.
+// raceLateOwnerWithTakeover runs several rounds in which an owner with an expired lease makes its
+// call while others claim the key. checkRound receives the owner's error and the claims that were
+// granted.
 func (s *suite) raceLateOwnerWithTakeover(
 	call func(d driver.Driver, p driver.ClaimParams) error,
 	checkRound func(p driver.ClaimParams, err error, winners []driver.ClaimParams),

@@ -126,9 +126,9 @@ func innerFailureRollsBackOnlyInner(s *suite) {
 	s.wantBothFailedLevelsRolledBack()
 }
 
-// wantBothFailedLevelsRolledBack has a joined transaction fail because one inside it failed. In SQL, ROLLBACK TO keeps its
-// savepoint. If a driver reuses one name and doesn't release the savepoint, the second rollback stops there too, and the
-// middle level's write is committed.
+// wantBothFailedLevelsRolledBack has a joined transaction fail because one inside it failed. In
+// SQL, ROLLBACK TO keeps its savepoint. If a driver reuses one name and doesn't release the
+// savepoint, the second rollback stops there too, and the middle level's write is committed.
 func (s *suite) wantBothFailedLevelsRolledBack() {
 	outer, middle, inner := newID(), newID(), newID()
 	failingInner := s.failingTransactFunc(inner, func() error { return errRollBack })
@@ -158,9 +158,9 @@ func (s *suite) wantBothFailedLevelsRolledBack() {
 	s.wantRolledBack(exactlyOnceClaim(inner), inner)
 }
 
-// wantCanceledInnerRolledBack cancels a joined transaction's context after its write, as a timeout would, so
-// the driver can't use that context for the rollback. The outer transaction may fail too, but it must not
-// commit the write.
+// wantCanceledInnerRolledBack cancels a joined transaction's context after its write, as a timeout
+// would, so the driver can't use that context for the rollback. The outer transaction may fail too,
+// but it must not commit the write.
 func (s *suite) wantCanceledInnerRolledBack() {
 	inner := newID()
 	_ = s.transactAround(newID(), func(ctx context.Context) {
@@ -180,8 +180,8 @@ func (s *suite) wantCanceledInnerRolledBack() {
 	}
 }
 
-// transactAround runs a transaction that writes the effect id before and after calling inner. It ignores a
-// panic in inner and an error from the second write.
+// transactAround runs a transaction that writes the effect id before and after calling inner. It
+// ignores a panic in inner and an error from the second write.
 func (s *suite) transactAround(id string, inner func(ctx context.Context)) error {
 	p := exactlyOnceClaim(id)
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
@@ -299,8 +299,8 @@ func claimInTxIsRefusedOrSeparate(s *suite) {
 	}
 }
 
-// wantCompletionToSurviveRollback calls Complete with a transaction's context, rolls the transaction back, and
-// checks that the outcome is still stored.
+// wantCompletionToSurviveRollback calls Complete with a transaction's context, rolls the
+// transaction back, and checks that the outcome is still stored.
 func (s *suite) wantCompletionToSurviveRollback(p driver.ClaimParams) {
 	s.inTransaction(s.ctx, newID(), func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, longDuration)

@@ -49,7 +49,8 @@ func allByteValues() []byte {
 	return all
 }
 
-// wantOutcomeRoundTrip completes a new key with the outcome and checks that a duplicate receives the same bytes.
+// wantOutcomeRoundTrip completes a new key with the outcome and checks that a duplicate receives
+// the same bytes.
 func (s *suite) wantOutcomeRoundTrip(id string, want []byte) {
 	p := s.claimParams()
 	p.Key = key(id)
@@ -98,7 +99,8 @@ var randomData = sync.OnceValue(func() []byte {
 })
 
 func oversizedOutcomeIsErrTooLarge(s *suite) {
-	// On a busy machine, decoding the reply can outlast the usual reply timeout, and idem's drivers would take the connection for dead.
+	// On a busy machine, decoding the reply can outlast the usual reply timeout, and idem's drivers
+	// would take the connection for dead.
 	s.ctx = wait.WithReplyTimeout(s.ctx, wait.Longest)
 
 	p := s.claimParams()

@@ -143,8 +143,9 @@ func purgeDeletesExpiredRecords(s *suite) {
 	}
 }
 
-// wantStoreDeletesRecordsItself looks for two kinds of records that a store can't just hide: an outcome that Harness.Contains
-// finds, and an abandoned claim, which can be taken over until it's deleted.
+// wantStoreDeletesRecordsItself looks for two kinds of records that a store can't just hide: an
+// outcome that Harness.Contains finds, and an abandoned claim, which can be taken over until it's
+// deleted.
 func (s *suite) wantStoreDeletesRecordsItself() {
 	_, _, outcome := s.storeUniqueOutcome("expired", longDuration, 0)
 	abandoned := withKeyID(atLeastOnceClaim(longDuration), "abandoned")

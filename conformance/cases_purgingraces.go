@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// A purge that finds a record and deletes it in a second step has to check that it's still the same record.
+// A purge that finds a record and deletes it in a second step has to check that it's still the same
+// record.
 var purgingRaceCases = []testCase{
 	{
 		"purging/races-with-new-outcomes",
@@ -41,7 +42,8 @@ func newOutcomeParams(p driver.ClaimParams) driver.CompleteParams {
 	return c
 }
 
-// storeNewOutcome claims and completes a free key. It repeats both calls if one loses a conflict with the purge.
+// storeNewOutcome claims and completes a free key. It repeats both calls if one loses a conflict
+// with the purge.
 func (s *suite) storeNewOutcome(p driver.ClaimParams) {
 	for began := time.Now(); ; time.Sleep(time.Millisecond) {
 		res, err := s.d.Claim(s.ctx, p)

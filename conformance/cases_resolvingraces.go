@@ -34,8 +34,8 @@ func (s *suite) tryResolveOn(d driver.Driver, p driver.ResolveParams) bool {
 	return res.Applied
 }
 
-// makeUncertainKeyWithID claims the key under AtMostOnce and lets its lease expire. It returns the claim and
-// its result.
+// makeUncertainKeyWithID claims the key under AtMostOnce and lets its lease expire. It returns the
+// claim and its result.
 func (s *suite) makeUncertainKeyWithID(id string) (driver.ClaimParams, driver.ClaimResult) {
 	p := withKeyID(atMostOnceClaim(time.Millisecond), id)
 	won := s.wantGranted(p)

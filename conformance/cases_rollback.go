@@ -69,7 +69,8 @@ var rollbackCases = []testCase{
 	},
 }
 
-// wantRolledBack checks that the transaction left neither an effect nor a record, and that the next one runs.
+// wantRolledBack checks that the transaction left neither an effect nor a record, and that the next
+// one runs.
 func (s *suite) wantRolledBack(p driver.ClaimParams, id string) {
 	s.wantEffects(id, 0)
 	if c := s.wantCommit(p, id); c.Attempt != 1 || c.TookOver {
@@ -141,9 +142,9 @@ func failedCompletionRollsBack(s *suite) {
 	s.wantLostCompletionToBeAllOrNothing()
 }
 
-// wantLostCompletionToBeAllOrNothing has fn return a completion with another token. Since it's valid, only the
-// store can reject it, and a driver that stores the outcome after the commit finds out too late. A driver may
-// also use the claim's token instead, and succeed.
+// wantLostCompletionToBeAllOrNothing has fn return a completion with another token. Since it's
+// valid, only the store can reject it, and a driver that stores the outcome after the commit finds
+// out too late. A driver may also use the claim's token instead, and succeed.
 func (s *suite) wantLostCompletionToBeAllOrNothing() {
 	id := newID()
 	p := exactlyOnceClaim(id)
@@ -151,8 +152,8 @@ func (s *suite) wantLostCompletionToBeAllOrNothing() {
 	s.wantAllOrNothing("with a completion for another token", p, id, err)
 }
 
-// wantAllOrNothing checks that p's transaction committed both its effect and its outcome, or neither, and that
-// err, the error from Transact, is consistent with what happened.
+// wantAllOrNothing checks that p's transaction committed both its effect and its outcome, or
+// neither, and that err, the error from Transact, is consistent with what happened.
 func (s *suite) wantAllOrNothing(when string, p driver.ClaimParams, id string, err error) {
 	effects, effectsErr := s.h.Effects(s.ctx, id)
 	switch {
@@ -188,8 +189,9 @@ func cancellationRollsBack(s *suite) {
 	}
 }
 
-// lateCancelIsAllOrNothing cancels the context a little later in each round, until Transact finishes first. Some rounds
-// therefore cancel it between the completion and the commit, which a timer would rarely hit.
+// lateCancelIsAllOrNothing cancels the context a little later in each round, until Transact
+// finishes first. Some rounds therefore cancel it between the completion and the commit, which a
+// timer would rarely hit.
 func lateCancelIsAllOrNothing(s *suite) {
 	const maxChecks = 64 // a driver that polls its context may never finish first
 	for checks := range maxChecks {
@@ -199,8 +201,8 @@ func lateCancelIsAllOrNothing(s *suite) {
 	}
 }
 
-// cancelAfterChecks runs a transaction and cancels its context once the driver checks it the given number of
-// times after fn returns. It reports whether that happened before Transact returned.
+// cancelAfterChecks runs a transaction and cancels its context once the driver checks it the given
+// number of times after fn returns. It reports whether that happened before Transact returned.
 func (s *suite) cancelAfterChecks(checks int) (canceled bool) {
 	id := newID()
 	p := exactlyOnceClaim(id)
@@ -231,8 +233,9 @@ func brokenConnectionCommitsOnce(s *suite) {
 	s.wantEffects(id, 1)
 }
 
-// brokenCommitReportsTrueStatus breaks the connection during the commit, a little later in each round. Because a commit can take
-// any time, later rounds then search for the moment at which it takes effect, and cut the connection around that moment.
+// brokenCommitReportsTrueStatus breaks the connection during the commit, a little later in each
+// round. Because a commit can take any time, later rounds then search for the moment at which it
+// takes effect, and cut the connection around that moment.
 func brokenCommitReportsTrueStatus(s *suite) {
 	const rounds, step = 24, 100 * time.Microsecond
 	for round := range rounds {
@@ -250,9 +253,9 @@ func brokenCommitReportsTrueStatus(s *suite) {
 	}
 }
 
-// cutCommitAfter breaks the connection the given time after fn returns, and reports whether the transaction
-// committed. It finds out by starting another transaction for the key, whose claim can't be granted while the
-// commit may still take effect.
+// cutCommitAfter breaks the connection the given time after fn returns, and reports whether the
+// transaction committed. It finds out by starting another transaction for the key, whose claim
+// can't be granted while the commit may still take effect.
 func (s *suite) cutCommitAfter(delay time.Duration) (committed bool) {
 	id := newID()
 	p := exactlyOnceClaim(id)

@@ -7,7 +7,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// After Interrupt, a pool can hand out a broken connection, and a driver doesn't have to retry on another one.
+// After Interrupt, a pool can hand out a broken connection, and a driver doesn't have to retry on
+// another one.
 func TestTransactionMayFailToBeginAfterAnInterrupt(t *testing.T) {
 	t.Parallel()
 	const name = "rollback/cut-commit-is-told-as-it-is"

@@ -81,7 +81,8 @@ func scheduleTakesEffectAtCommit(s *suite) {
 	s.wantAwkwardKeysScheduled()
 }
 
-// scheduleInNestedCall schedules the key "nested" in a call that joins ctx's transaction and succeeds.
+// scheduleInNestedCall schedules the key "nested" in a call that joins ctx's transaction and
+// succeeds.
 func (s *suite) scheduleInNestedCall(ctx context.Context) {
 	s.inTransaction(ctx, "inner", func(ctx context.Context) error {
 		s.schedule(ctx, resumableClaim("nested", time.Hour), driver.DecisionClaimed)

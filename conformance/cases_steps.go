@@ -80,14 +80,15 @@ func (s *suite) finishSteps(of driver.Key, generation int64, n int, result []byt
 	}
 }
 
-// promptStepSweep finishes a step from the key's previous generation, as an owner that lost its claim long ago
-// would. A store that doesn't rely on Purge may look for old steps only when it stores a new one, and only near
-// that one.
+// promptStepSweep finishes a step from the key's previous generation, as an owner that lost its
+// claim long ago would. A store that doesn't rely on Purge may look for old steps only when it
+// stores a new one, and only near that one.
 func (s *suite) promptStepSweep(of driver.Key, generation int64) {
 	s.finishStep(of, generation-1, "late")
 }
 
-// withKeepSteps returns p for the given key ID with KeepSteps set, as the engine would send it to a StepKeeper.
+// withKeepSteps returns p for the given key ID with KeepSteps set, as the engine would send it to a
+// StepKeeper.
 func withKeepSteps(p driver.ClaimParams, id string) driver.ClaimParams {
 	p.Key = key(id)
 	p.KeepSteps = true

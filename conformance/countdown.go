@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// countdownContext cancels itself after a number of calls to Done and Err. Clients check their context for each request,
-// so this lets a case cancel between two requests that it can't see, regardless of the machine's speed.
+// countdownContext cancels itself after a number of calls to Done and Err. Clients check their
+// context for each request, so this lets a case cancel between two requests that it can't see,
+// regardless of the machine's speed.
 type countdownContext struct {
 	context.Context
 

@@ -26,8 +26,8 @@ func (s *suite) wantErrLost(p driver.ClaimParams, calls ...string) {
 	}
 }
 
-// wantRecordUnchanged checks that f leaves the key's record alone. It claims the key before and after f and
-// compares the results. Neither claim may be granted.
+// wantRecordUnchanged checks that f leaves the key's record alone. It claims the key before and
+// after f and compares the results. Neither claim may be granted.
 func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	observeRecord := func() driver.ClaimResult {
 		res := s.claim(withNewToken(p))
@@ -43,7 +43,8 @@ func (s *suite) wantRecordUnchanged(p driver.ClaimParams, f func()) {
 	}
 }
 
-// withoutRelativeTimes clears the fields that depend on the current time, so that two results can be compared.
+// withoutRelativeTimes clears the fields that depend on the current time, so that two results can
+// be compared.
 func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	res.LeaseLeft, res.LifeLeft, res.DecidedAt = 0, 0, time.Time{}
 	res.ClaimedAt, res.CompletedAt = res.ClaimedAt.UTC(), res.CompletedAt.UTC()
@@ -53,8 +54,8 @@ func withoutRelativeTimes(res driver.ClaimResult) driver.ClaimResult {
 	return res
 }
 
-// trackSlowestCall starts timing a call and returns a function that stops the timer. The suite keeps the
-// longest time, so that its clock checks can allow for a slow store.
+// trackSlowestCall starts timing a call and returns a function that stops the timer. The suite
+// keeps the longest time, so that its clock checks can allow for a slow store.
 func (s *suite) trackSlowestCall() func() {
 	sent := time.Now()
 	return func() {
@@ -68,16 +69,16 @@ func (s *suite) trackSlowestCall() func() {
 	}
 }
 
-// wantSameTime checks that two times are equal. It allows for a backend that rounds them, or that reads its clock twice
-// in a call.
+// wantSameTime checks that two times are equal. It allows for a backend that rounds them, or that
+// reads its clock twice in a call.
 func (s *suite) wantSameTime(what string, got, want time.Time) {
 	if d := got.Sub(want).Abs(); d > s.caps.ClockPrecision+s.maxLeaseSkew()+time.Duration(s.slowestCallNanos.Load()) {
 		s.Errorf("%s is %v, want %v", what, got, want)
 	}
 }
 
-// wantPositiveAtMost checks that d is positive and at most limit, allowing for rounding up to the backend's
-// clock precision.
+// wantPositiveAtMost checks that d is positive and at most limit, allowing for rounding up to the
+// backend's clock precision.
 func (s *suite) wantPositiveAtMost(what string, d, limit time.Duration) {
 	if d <= 0 || d-s.maxLeaseSkew() > driver.RoundUp(limit, s.caps.ClockPrecision) {
 		s.Errorf("%s is %v, want more than 0 and at most %v", what, d, limit)

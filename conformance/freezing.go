@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// wantOneCommitAfterFreeze stalls a transaction until its lease expires, as if its process were frozen, and
-// sends a duplicate through the peer. The driver may refuse the duplicate or let it take over, so either
-// transaction may fail, but only one may commit.
+// wantOneCommitAfterFreeze stalls a transaction until its lease expires, as if its process were
+// frozen, and sends a duplicate through the peer. The driver may refuse the duplicate or let it
+// take over, so either transaction may fail, but only one may commit.
 func (s *suite) wantOneCommitAfterFreeze(peer driver.Driver) {
 	id := newID()
 	frozen := exactlyOnceClaim(id)
@@ -37,8 +37,8 @@ func (s *suite) wantOneCommitAfterFreeze(peer driver.Driver) {
 	}
 }
 
-// whileFrozen runs fn in a transaction and delays the commit until p's lease expires and f returns. It ignores
-// the transaction's result.
+// whileFrozen runs fn in a transaction and delays the commit until p's lease expires and f returns.
+// It ignores the transaction's result.
 func (s *suite) whileFrozen(p driver.ClaimParams, fn driver.TransactFunc, f func()) {
 	entered, ended := make(chan struct{}), make(chan struct{})
 	thawed, thaw := context.WithTimeout(s.ctx, 4*s.hangTimeout()) // only times out if f waits for this transaction
@@ -63,7 +63,8 @@ func (s *suite) whileFrozen(p driver.ClaimParams, fn driver.TransactFunc, f func
 		s.Fatal("the first transaction did not call fn")
 	}
 
-	// An Advance that rewrites the stored times waits for the transaction's locks, so the transaction must not wait for it in turn.
+	// An Advance that rewrites the stored times waits for the transaction's locks, so the
+	// transaction must not wait for it in turn.
 	giveUp := time.AfterFunc(s.shortDuration()+nonBlockingCallLimit, thaw)
 	s.waitForExpiry(p.Lease)
 	giveUp.Stop()

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// fault breaks one rule of a driver. A function field such as claim replaces the driver method of the same name. next
-// calls the correct method.
+// fault breaks one rule of a driver. A function field such as claim replaces the driver method of
+// the same name. next calls the correct method.
 type fault struct {
 	name string
 
@@ -57,8 +57,8 @@ type (
 
 type transactFunc func(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error)
 
-// mutant is package tiny's driver with one fault. Faulty methods still run atomically, so that the same cases fail in
-// every run.
+// mutant is package tiny's driver with one fault. Faulty methods still run atomically, so that the
+// same cases fail in every run.
 type mutant struct {
 	*tiny.Store
 	fault
@@ -91,8 +91,8 @@ func (f fault) open(t testing.TB, bubble bool) *mutant {
 // commitTime is how long a commit takes in a bubble.
 const commitTime = time.Millisecond
 
-// backendClock returns the clock of the backend. Like a server's clock, it is independent of the caller's synctest
-// bubble, because a separate goroutine reads the time.
+// backendClock returns the clock of the backend. Like a server's clock, it is independent of the
+// caller's synctest bubble, because a separate goroutine reads the time.
 func (m *mutant) backendClock() func() time.Time {
 	clock := make(chan time.Time)
 	ask := make(chan struct{})
@@ -188,7 +188,8 @@ func (m *mutant) Capabilities() driver.Capabilities {
 	return c
 }
 
-// through calls the faulty implementation (broken) if there is one, and otherwise the correct one (next).
+// through calls the faulty implementation (broken) if there is one, and otherwise the correct one
+// (next).
 func through[P, R any](m *mutant, p P, broken func(*mutant, P, func(P) (R, error)) (R, error), next func(P) (R, error)) (R, error) {
 	m.step.Lock()
 	defer m.step.Unlock()

@@ -56,8 +56,8 @@ var contentionFaults = []fault{
 	}},
 }
 
-// letIn lets other calls run between a read of the record and the write that follows it. Then it restores the record
-// that was read, so that the write ignores those calls.
+// letIn lets other calls run between a read of the record and the write that follows it. Then it
+// restores the record that was read, so that the write ignores those calls.
 func (m *mutant) letIn(k driver.Key, seen tiny.Record, between time.Duration) {
 	m.step.Unlock()
 	time.Sleep(between)

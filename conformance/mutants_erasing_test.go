@@ -103,7 +103,8 @@ var erasingFaults = []fault{
 	}},
 }
 
-// purgeByReminders drops its reminder for a retained outcome when the first retention is over, and doesn't write a new one.
+// purgeByReminders drops its reminder for a retained outcome when the first retention is over, and
+// doesn't write a new one.
 func purgeByReminders(m *mutant, p driver.PurgeParams, next purgeFunc) (driver.PurgeResult, error) {
 	lost := m.snapshot()
 	maps.DeleteFunc(lost, func(k driver.Key, r tiny.Record) bool { return m.seen[versionOf(k, r)] != reminderDropped })

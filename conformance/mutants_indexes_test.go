@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// indexFaults are mistakes in the structures with which a driver finds its records. See [misreadingCalls] for more of them.
+// indexFaults are mistakes in the structures with which a driver finds its records. See
+// [misreadingCalls] for more of them.
 var indexFaults = []fault{
 	{name: "drops the index entry of a renewed call", claim: indexByFirstLease, unfinished: dropRenewedCalls},
 	{
@@ -92,7 +93,8 @@ type joinedKey struct{}
 
 func withoutBrackets(s string) string { return strings.NewReplacer("[", "", "]", "").Replace(s) }
 
-// indexEntry is written by a claim, and is due when the claim's first lease ends. Renewals don't move it.
+// indexEntry is written by a claim, and is due when the claim's first lease ends. Renewals don't
+// move it.
 type indexEntry struct {
 	key   driver.Key
 	fence int64

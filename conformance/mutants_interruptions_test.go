@@ -49,7 +49,8 @@ func uncanceledIfJoined(ctx context.Context) context.Context {
 	return context.WithoutCancel(ctx)
 }
 
-// commitWithoutCondition lets a duplicate take over once a transaction's lease has expired, and still commits that transaction.
+// commitWithoutCondition lets a duplicate take over once a transaction's lease has expired, and
+// still commits that transaction.
 func commitWithoutCondition(
 	m *mutant, ctx context.Context, p driver.TransactParams, fn driver.TransactFunc, next transactFunc,
 ) (driver.TransactResult, error) {

@@ -105,7 +105,8 @@ func (m *mutant) deleteIf(isDue func(driver.Key, tiny.Record) bool) {
 	maps.DeleteFunc(m.Records, isDue)
 }
 
-// purgingIf returns a driver that also purges the records for which isDue is true, if they didn't change for FenceMemory.
+// purgingIf returns a driver that also purges the records for which isDue is true, if they didn't
+// change for FenceMemory.
 func purgingIf(name string, isDue func(r tiny.Record, idle time.Duration) bool) fault {
 	return fault{name: name, purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		res, err := next(p)
@@ -129,7 +130,8 @@ func versionOf(k driver.Key, r tiny.Record) recordVersion {
 	return recordVersion{key: k, state: r.State, fence: r.Fence, leaseEnd: r.LeaseEnd.UnixMicro(), retention: r.Retention}
 }
 
-// keepDeletionTime gives the current record of a key the deletion time that it had before the last call.
+// keepDeletionTime gives the current record of a key the deletion time that it had before the last
+// call.
 func (m *mutant) keepDeletionTime(k driver.Key, before tiny.Record) {
 	current := versionOf(k, m.stored(k))
 	if before.State == 0 || current == versionOf(k, before) || len(before.Input) > 0 || max(before.Retention, before.Tombstone) > year {
@@ -148,7 +150,8 @@ func purgeByStaleTimes(m *mutant, p driver.PurgeParams, next purgeNext) (driver.
 	return res, err
 }
 
-// purgingInTwoSteps returns a driver whose Purge finds some keys, lets other calls run, and then deletes those keys.
+// purgingInTwoSteps returns a driver whose Purge finds some keys, lets other calls run, and then
+// deletes those keys.
 func purgingInTwoSteps(name string, isFound func(*mutant, tiny.Record) bool) fault {
 	return fault{name: name, purge: func(m *mutant, p driver.PurgeParams, next purgeNext) (driver.PurgeResult, error) {
 		m.Mu.Lock()

@@ -23,8 +23,8 @@ func TestDriverWithSessionsAndWithoutSavepointsPasses(t *testing.T) {
 	}
 }
 
-// sessions makes a mutant behave like MongoDB: it has no savepoints, and its client finds the transaction under
-// sessionKey. Each field breaks one rule.
+// sessions makes a mutant behave like MongoDB: it has no savepoints, and its client finds the
+// transaction under sessionKey. Each field breaks one rule.
 type sessions struct {
 	noHider         bool
 	hidesAll        bool

@@ -70,7 +70,8 @@ func (w *wire) Deliver() {
 	w.old, w.all, w.held = nil, nil, nil
 }
 
-// silence returns the silence of the connection. After a silent request, the client opens a new one.
+// silence returns the silence of the connection. After a silent request, the client opens a new
+// one.
 func (w *wire) silence() []faults.Direction {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// recorder is one case's [testing.TB]. It only records failures and messages, so that a case can fail without
-// failing the test.
+// recorder is one case's [testing.TB]. It only records failures and messages, so that a case can
+// fail without failing the test.
 type recorder struct {
 	testing.TB // for the other methods, such as TempDir
 

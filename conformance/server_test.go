@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// server simulates the harness that a user writes for a store on a server. It doesn't set Bubble, and the store's clock keeps
-// running during each request, including the one that Advance makes.
+// server simulates the harness that a user writes for a store on a server. It doesn't set Bubble,
+// and the store's clock keeps running during each request, including the one that Advance makes.
 type server struct {
 	latency      time.Duration // of claims and completions
 	advanceTakes time.Duration
@@ -35,7 +35,8 @@ var servers = map[string]server{
 // provesEveryRule reports whether the server is fast enough for every case to reach a verdict.
 func (srv server) provesEveryRule() bool { return srv == nearServer || srv == sleepingServer }
 
-// run runs the case in a bubble that the suite doesn't know about, so the result doesn't depend on the machine's speed.
+// run runs the case in a bubble that the suite doesn't know about, so the result doesn't depend on
+// the machine's speed.
 func (srv server) run(t *testing.T, f fault, c testCase) (r *recorder) {
 	t.Helper()
 	var offset atomic.Int64
@@ -77,7 +78,8 @@ func TestCorrectDriverPassesOnAServer(t *testing.T) {
 	}
 }
 
-// missedOnAServer names the timing cases that catch a mutant only if requests take no time. Other cases still catch it.
+// missedOnAServer names the timing cases that catch a mutant only if requests take no time. Other
+// cases still catch it.
 var missedOnAServer = map[string]string{
 	"ends leases early":  "guards/lapsed-guard-is-uncertain", // the error of 0.1 ms is shorter than a request
 	"purges live claims": "purging/races-with-claims",        // each purge finishes before the claims arrive
@@ -101,7 +103,8 @@ func TestBrokenTimingRuleFailsOrIsUnprovenOnAServer(t *testing.T) {
 	}
 }
 
-// wantNoticed checks that at least one of the broken cases notices the fault, and that each timing case among them does.
+// wantNoticed checks that at least one of the broken cases notices the fault, and that each timing
+// case among them does.
 func (srv server) wantNoticed(t *testing.T, f fault, brokenCases []string) {
 	t.Helper()
 	var noticed bool

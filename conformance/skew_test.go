@@ -10,7 +10,8 @@ import (
 
 const peersCase = "capabilities/shared-drivers-have-peers"
 
-// skewedHandle is a correct handle whose claims read a clock that's ahead. It adds a margin for skew to each lease.
+// skewedHandle is a correct handle whose claims read a clock that's ahead. It adds a margin for
+// skew to each lease.
 type skewedHandle struct {
 	*mutant
 
@@ -29,7 +30,8 @@ func (h skewedHandle) Renew(ctx context.Context, p driver.RenewParams) (driver.R
 	return h.mutant.Renew(ctx, p)
 }
 
-// skewedHarness returns f's harness for a driver that declares the given skew, and whose peers are ahead by that much.
+// skewedHarness returns f's harness for a driver that declares the given skew, and whose peers are
+// ahead by that much.
 func (f fault) skewedHarness(skew, delay time.Duration) Harness {
 	f.caps = func(c *driver.Capabilities) {
 		c.Shared = true

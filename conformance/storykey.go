@@ -63,7 +63,8 @@ func (k *storyKey) forKey(p driver.ClaimParams) driver.ClaimParams {
 	return p
 }
 
-// briefClaim returns a claim whose record, if nothing else happens to it, may be deleted after formerLife.
+// briefClaim returns a claim whose record, if nothing else happens to it, may be deleted after
+// formerLife.
 func (k *storyKey) briefClaim() driver.ClaimParams {
 	p := k.forKey(k.writer.claimParams())
 	p.Retention = formerLife
@@ -164,8 +165,8 @@ func (k *storyKey) transact(ctx context.Context, retention, tombstone time.Durat
 	k.won = res.Claim
 }
 
-// sendCallsWithoutEffect sends calls from other callers, which the driver has to refuse. All their durations
-// are short.
+// sendCallsWithoutEffect sends calls from other callers, which the driver has to refuse. All their
+// durations are short.
 func (k *storyKey) sendCallsWithoutEffect() {
 	stranger := k.briefClaim()
 	stranger.Fingerprint = fingerprint("another request")
@@ -187,8 +188,8 @@ func (k *storyKey) expectFor(d time.Duration, check func() error) {
 	k.checkpoints = append(k.checkpoints, checkpoint{key: k, until: k.writtenAt + min(d, horizon), check: check})
 }
 
-// retry claims the key as a retry of the request would. It returns an error unless the claim finds the story's record, with the
-// given decision.
+// retry claims the key as a retry of the request would. It returns an error unless the claim finds
+// the story's record, with the given decision.
 func (k *storyKey) retry(want driver.Decision) (driver.ClaimResult, error) {
 	res := k.claimAgain()
 	switch {
@@ -202,7 +203,8 @@ func (k *storyKey) retry(want driver.Decision) (driver.ClaimResult, error) {
 	return res, nil
 }
 
-// claimAgain claims the key through the reader, using a transaction if the driver declares only ExactlyOnce.
+// claimAgain claims the key through the reader, using a transaction if the driver declares only
+// ExactlyOnce.
 func (k *storyKey) claimAgain() driver.ClaimResult {
 	if declaresLeases.isMet(k.reader) {
 		p := k.briefClaim()
@@ -236,8 +238,8 @@ func (k *storyKey) hasOutcome() error {
 	return err
 }
 
-// continuesGeneration checks that a retry is granted the key in the same generation. Since it claims the key,
-// it has to be a story's last check.
+// continuesGeneration checks that a retry is granted the key in the same generation. Since it
+// claims the key, it has to be a story's last check.
 func (k *storyKey) continuesGeneration() error {
 	res, err := k.retry(driver.DecisionClaimed)
 	if err == nil && len(k.steps) > 0 && !res.StepsKept {
@@ -270,7 +272,8 @@ func (k *storyKey) findUnfinished() (driver.UnfinishedKey, error) {
 	return res.Keys[i], nil
 }
 
-// isUnfinished returns an error unless the call can be resumed with its input, and only by its own request.
+// isUnfinished returns an error unless the call can be resumed with its input, and only by its own
+// request.
 func (k *storyKey) isUnfinished() error {
 	found, err := k.findUnfinished()
 	if err != nil {

@@ -35,9 +35,9 @@ type suite struct {
 	advanceJumps    bool // Advance returned early at least once, so if it takes long, it stalled
 	wantsAnotherTry bool
 
-	// tieBreak separates events that a case would otherwise start at the same moment. It's 0 except in the
-	// suite's self-test. There, a nanosecond is enough to fix their order, because a bubble's clock moves only
-	// when all goroutines are blocked.
+	// tieBreak separates events that a case would otherwise start at the same moment. It's 0 except
+	// in the suite's self-test. There, a nanosecond is enough to fix their order, because a
+	// bubble's clock moves only when all goroutines are blocked.
 	tieBreak time.Duration
 	races    int // calls to runConcurrently, which breaks ties in alternating order
 
@@ -75,7 +75,8 @@ func (s *suite) openHandles(n int) []driver.Driver {
 // elapsed returns the time since the case started, including any time that Advance skipped.
 func (s *suite) elapsed() time.Duration { return time.Since(s.startedAt) + s.clockOffset }
 
-// elapsedAtMost is like elapsed, but allows for a store's clock that kept running while Advance moved it.
+// elapsedAtMost is like elapsed, but allows for a store's clock that kept running while Advance
+// moved it.
 func (s *suite) elapsedAtMost() time.Duration { return s.elapsed() + s.advanceTook }
 
 func (s *suite) advance(d time.Duration) {
@@ -101,7 +102,8 @@ func (s *suite) shortDuration() time.Duration {
 // maxLeaseSkew returns how late a lease may end if the driver relies on the application's clocks.
 func (s *suite) maxLeaseSkew() time.Duration { return 2 * s.caps.MaxClockSkew }
 
-// waitForExpiry waits until a lease or retention of length d, which must have started already, is certain to be over.
+// waitForExpiry waits until a lease or retention of length d, which must have started already, is
+// certain to be over.
 func (s *suite) waitForExpiry(d time.Duration) {
 	s.advance(d + 2*s.caps.ClockPrecision + s.maxLeaseSkew() + time.Millisecond)
 }
@@ -125,9 +127,9 @@ func (s *suite) runConcurrently(n int, f func(i int)) {
 	wg.Wait()
 }
 
-// runStaggered is like runConcurrently, but varies the order of the calls from round to round. In the first two
-// rounds, they all start at the same time. After that, they start one after another, alternating direction and
-// with growing pauses.
+// runStaggered is like runConcurrently, but varies the order of the calls from round to round. In
+// the first two rounds, they all start at the same time. After that, they start one after another,
+// alternating direction and with growing pauses.
 func (s *suite) runStaggered(round, n int, f func(i int)) {
 	s.runConcurrently(n, func(i int) {
 		time.Sleep(time.Duration(placeInRound(round, i, n)*(round/2)) * 10 * time.Microsecond)
@@ -135,7 +137,8 @@ func (s *suite) runStaggered(round, n int, f func(i int)) {
 	})
 }
 
-// placeInRound returns caller i's position among n callers, reversing the order in every other round.
+// placeInRound returns caller i's position among n callers, reversing the order in every other
+// round.
 func placeInRound(round, i, n int) int {
 	if round%2 == 1 {
 		return n - 1 - i
@@ -266,7 +269,8 @@ func (s *suite) renew(p driver.ClaimParams, d time.Duration) driver.RenewResult 
 	return res
 }
 
-// newID returns a unique effect ID, since different cases may write their effects to the same table.
+// newID returns a unique effect ID, since different cases may write their effects to the same
+// table.
 func newID() string {
 	t := newToken()
 	return hex.EncodeToString(t[:8])

@@ -9,24 +9,27 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Many stores keep a record's deletion time apart from the record, as an indexed column or a TTL. If a write
-// gets that time wrong, every response is correct until the record suddenly disappears. To catch this, a case
-// plays many stories on one store, then moves the clock to just before each record's end, purges, and checks
-// that the record is intact.
+// Many stores keep a record's deletion time apart from the record, as an indexed column or a TTL.
+// If a write gets that time wrong, every response is correct until the record suddenly disappears.
+// To catch this, a case plays many stories on one store, then moves the clock to just before each
+// record's end, purges, and checks that the record is intact.
 
 const (
 	day  = 24 * time.Hour
 	year = 365 * day
 
-	// century stands in for RetainForever where the contract allows only a finite duration. The engine sends it too.
+	// century stands in for RetainForever where the contract allows only a finite duration. The
+	// engine sends it too.
 	century = 100 * year
-	// horizon is how far a case moves the clock. A record that has to last longer is checked at that time.
+	// horizon is how far a case moves the clock. A record that has to last longer is checked at
+	// that time.
 	horizon = 30 * year
 
-	// storyPause separates the two parts of a story. It ends a lease of longDuration, and is well below FenceMemory.
+	// storyPause separates the two parts of a story. It ends a lease of longDuration, and is well
+	// below FenceMemory.
 	storyPause = 4 * time.Minute
-	// formerLife is the retention in a story's first part. It's shorter than any of lifeSpans, so a write that
-	// keeps the earlier deletion time loses its record.
+	// formerLife is the retention in a story's first part. It's shorter than any of lifeSpans, so a
+	// write that keeps the earlier deletion time loses its record.
 	formerLife = 25 * time.Minute
 
 	minutesLong = 47*time.Minute + 53*time.Second        // more than 2^31 µs
@@ -34,7 +37,8 @@ const (
 	yearsLong   = 27*year + 5*time.Hour + 23*time.Minute // more than some stores' longest TTL
 )
 
-// lifeSpans are the durations that a story is played with. They aren't round, so that rounding down shows.
+// lifeSpans are the durations that a story is played with. They aren't round, so that rounding down
+// shows.
 var lifeSpans = []time.Duration{minutesLong, monthsLong, yearsLong, driver.RetainForever}
 
 // story is a sequence of calls for one key.
@@ -76,8 +80,9 @@ func playStories(lists ...[]story) func(*suite) {
 	}
 }
 
-// newStoryKeys returns a key for each story and duration. Two handles take turns, because a harness may configure its peers
-// differently, for example to write in batches. Each key is checked through the handle that didn't write it.
+// newStoryKeys returns a key for each story and duration. Two handles take turns, because a harness
+// may configure its peers differently, for example to write in batches. Each key is checked through
+// the handle that didn't write it.
 func (s *suite) newStoryKeys(stories []story) (keys []*storyKey) {
 	handles := s.openHandles(2)
 	for i, st := range stories {
@@ -98,7 +103,8 @@ func (s *suite) newStoryKeys(stories []story) (keys []*storyKey) {
 	return keys
 }
 
-// onHandle returns a copy of the suite that sends its calls to d. Only the original may read or move the clock.
+// onHandle returns a copy of the suite that sends its calls to d. Only the original may read or
+// move the clock.
 func (s *suite) onHandle(d driver.Driver) *suite {
 	other := *s
 	other.d = d
@@ -128,7 +134,8 @@ func (s *suite) visitCheckpoints(checkpoints []checkpoint) {
 	}
 }
 
-// purgeIfPossible deletes and erases everything that the driver considers expired, if it's a Purger.
+// purgeIfPossible deletes and erases everything that the driver considers expired, if it's a
+// Purger.
 func (s *suite) purgeIfPossible() {
 	if isPurger.isMet(s) {
 		s.purgeInBatchesOf(100)

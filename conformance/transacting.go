@@ -8,12 +8,12 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// nonBlockingCallLimit is the time limit for a call that must not wait for a lock. Even a slow server responds
-// sooner, and every database's default lock timeout is longer.
+// nonBlockingCallLimit is the time limit for a call that must not wait for a lock. Even a slow
+// server responds sooner, and every database's default lock timeout is longer.
 const nonBlockingCallLimit = 2 * time.Second
 
-// wantNoLockWait checks that call does not wait for a lock. It tries several times, because a call can also be slow on
-// a busy machine.
+// wantNoLockWait checks that call does not wait for a lock. It tries several times, because a call
+// can also be slow on a busy machine.
 func (s *suite) wantNoLockWait(what string, call func()) {
 	var took time.Duration
 	for range 5 {
@@ -26,8 +26,8 @@ func (s *suite) wantNoLockWait(what string, call func()) {
 	s.Errorf("%s took %v; it must not wait for a lock", what, took)
 }
 
-// hangTimeout returns the time limit for a call that could block forever. In a synctest bubble, a short limit
-// is enough.
+// hangTimeout returns the time limit for a call that could block forever. In a synctest bubble, a
+// short limit is enough.
 func (s *suite) hangTimeout() time.Duration {
 	if s.h.Bubble {
 		return 2 * nonBlockingCallLimit
@@ -60,7 +60,8 @@ func (s *suite) transact(p driver.ClaimParams, fn driver.TransactFunc) driver.Tr
 	return res
 }
 
-// effectFunc returns a TransactFunc that writes the effect with this id, and returns an outcome for p.
+// effectFunc returns a TransactFunc that writes the effect with this id, and returns an outcome for
+// p.
 func (s *suite) effectFunc(p driver.ClaimParams, id string) driver.TransactFunc {
 	return func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
 		return completeParams(p), s.h.Effect(ctx, id)
@@ -95,8 +96,8 @@ func (s *suite) wantCommit(p driver.ClaimParams, id string) driver.ClaimResult {
 	return res.Claim
 }
 
-// whileTransactionOpen begins a transaction for the key in another goroutine, and calls f while that transaction is open. The
-// transaction commits after f returns.
+// whileTransactionOpen begins a transaction for the key in another goroutine, and calls f while
+// that transaction is open. The transaction commits after f returns.
 func (s *suite) whileTransactionOpen(p driver.ClaimParams, id string, f func()) {
 	entered, leave, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	go func() {

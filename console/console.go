@@ -1,6 +1,7 @@
 // Package console provides a web interface where operators can see which keys are running, stuck,
 // or unknown, and resolve unknown outcomes. It works with the records of every program that uses
-// the store, and can add about 3 MB to your binary, partly because html/template keeps unused methods.
+// the store, and can add about 3 MB to your binary, partly because html/template keeps unused
+// methods.
 //
 // It has no authentication of its own, so mount it behind your login, at any path that ends with a
 // slash:

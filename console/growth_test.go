@@ -34,7 +34,8 @@ func TestPageOfADeepResultGrowsLinearly(t *testing.T) {
 		return after.TotalAlloc - before.TotalAlloc
 	}
 
-	// Quadratic growth would be about 100 times, and the limit leaves room for buffers that grow in steps.
+	// Quadratic growth would be about 100 times, and the limit leaves room for buffers that grow in
+	// steps.
 	if small, large := allocatedAt(50), allocatedAt(500); large > 25*small {
 		t.Errorf("allocated %d bytes at 50 levels, and %d at 500; want at most 25 times as much", small, large)
 	}

@@ -32,11 +32,12 @@ type response struct {
 // assetPaths maps the files that the pages load to their paths in assets.
 var assetPaths = map[string]string{"style.css": "assets/style.css", "console.js": "assets/console.js"}
 
-// contentSecurityPolicy allows the pages to load only their own files, and keeps other sites from framing them.
+// contentSecurityPolicy allows the pages to load only their own files, and keeps other sites from
+// framing them.
 const contentSecurityPolicy = "default-src 'none'; style-src 'self'; script-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
-// ServeHTTP implements [http.Handler]. The last element of the path selects the page, and all links are relative, so
-// the console works below any path.
+// ServeHTTP implements [http.Handler]. The last element of the path selects the page, and all links
+// are relative, so the console works below any path.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -53,7 +54,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		res = h.errorPage(r.Context(), err)
 	}
 	if res.redirect != "" {
-		// http.Redirect would build an absolute path from r.URL.Path, which is incomplete behind http.StripPrefix.
+		// http.Redirect would build an absolute path from r.URL.Path, which is incomplete behind
+		// http.StripPrefix.
 		header.Set("Location", res.redirect)
 		w.WriteHeader(http.StatusSeeOther)
 		return
@@ -109,7 +111,8 @@ func messagePage(status int, title, text string) response {
 	return response{status: status, template: "message", title: title, data: text}
 }
 
-// errorPage returns the page to show for err. Store errors are only logged, because they can reveal server and user names.
+// errorPage returns the page to show for err. Store errors are only logged, because they can reveal
+// server and user names.
 func (h *handler) errorPage(ctx context.Context, err error) response {
 	switch {
 	case errors.Is(err, admin.ErrNotFound):
@@ -130,7 +133,8 @@ func errorSentence(err error) string {
 	return strings.ToUpper(text[:min(1, len(text))]) + strings.TrimSuffix(text[min(1, len(text)):], ".") + "."
 }
 
-// authorizedUser returns the user's name if they may change records, or else a sentence explaining why they can't.
+// authorizedUser returns the user's name if they may change records, or else a sentence explaining
+// why they can't.
 func (h *handler) authorizedUser(r *http.Request) (name, refusal string) {
 	if h.authorize == nil {
 		return "", "This console is read-only."

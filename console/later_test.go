@@ -39,7 +39,8 @@ func TestOverviewCountsWaitingCallsWithoutListingThemAsStuck(t *testing.T) {
 	}
 }
 
-// unsent returns a store with two waiting calls and a dead letter, and a function that runs what is due and counts that.
+// unsent returns a store with two waiting calls and a dead letter, and a function that runs what is
+// due and counts that.
 func unsent(t *testing.T) (d driver.Driver, resume func() int64) {
 	t.Helper()
 	d = stores.Memory(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// longerThanAScan is a store whose records are followed by as many empty pages as a [large] one has.
+// longerThanAScan is a store whose records are followed by as many empty pages as a [large] one
+// has.
 type longerThanAScan struct{ driver.Driver }
 
 func (l longerThanAScan) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {

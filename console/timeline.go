@@ -19,8 +19,9 @@ type timelineSpan struct {
 	X, Width float64 // percentages of the bar's width
 }
 
-// timeline divides a record's life into the run, the time since then, and the time until the lease or record
-// expires. The widths are logarithmic, because a run can take milliseconds while its record lasts for years.
+// timeline divides a record's life into the run, the time since then, and the time until the lease
+// or record expires. The widths are logarithmic, because a run can take milliseconds while its
+// record lasts for years.
 func timeline(r admin.Record, now time.Time) []timelineSpan {
 	var spans []timelineSpan
 	add := func(kind, format string, d time.Duration) {
@@ -29,7 +30,8 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	}
 	switch {
 	case !r.CompletedAt.IsZero():
-		// This isn't always how long the function ran, because an operator or Resume may end the call days later.
+		// This isn't always how long the function ran, because an operator or Resume may end the
+		// call days later.
 		label := "outcome recorded after %s"
 		if r.Status == admin.Unknown {
 			label = "became unknown after %s"

@@ -6,8 +6,9 @@ import "context"
 // Implement it if that client carries its transactions in contexts.
 type TransactionFinder interface {
 	// FindTransaction tells idem about a transaction that the application began with the store's
-	// client. If ctx carries an open client transaction that the driver hasn't marked yet, it returns a
-	// context with a [TransactionKey] value and a hider (see [WithHider]). Otherwise, it returns ctx.
+	// client. If ctx carries an open client transaction that the driver hasn't marked yet, it
+	// returns a context with a [TransactionKey] value and a hider (see [WithHider]). Otherwise, it
+	// returns ctx.
 	//
 	// idem calls it at the start of every call, regardless of the guarantee. It doesn't contact the
 	// store.

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Validate returns an error that wraps [ErrInvalid] if the parameters are not valid. A driver calls it before it sends
-// a request.
+// Validate returns an error that wraps [ErrInvalid] if the parameters are not valid. A driver calls
+// it before it sends a request.
 func (p ClaimParams) Validate() error {
 	switch {
 	case p.Lease <= 0:

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// The attributes of metrics and spans. idem.key, idem.attempt, idem.fence and idem.error are only for spans, because their
-// cardinality is too high for metrics.
+// The attributes of metrics and spans. idem.key, idem.attempt, idem.fence and idem.error are only
+// for spans, because their cardinality is too high for metrics.
 const (
 	operationKey    = textKey("idem.operation")
 	guaranteeKey    = textKey("idem.guarantee")
@@ -27,8 +27,8 @@ const (
 	errorKey          = textKey("idem.error")
 )
 
-// durationBuckets has to cover a wide range, because an in-memory store responds in microseconds while a payment
-// can take a minute.
+// durationBuckets has to cover a wide range, because an in-memory store responds in microseconds
+// while a payment can take a minute.
 var durationBuckets = metric.WithExplicitBucketBoundaries(0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60)
 
 // instruments contains the metrics.
@@ -54,7 +54,8 @@ func newInstruments(m metric.Meter) (i instruments, err error) {
 	return i, errors.Join(err, failed)
 }
 
-// callAttributes labels a measurement with the call's operation and guarantee, plus any additional attributes.
+// callAttributes labels a measurement with the call's operation and guarantee, plus any additional
+// attributes.
 func callAttributes(info idem.Info, more ...attribute.KeyValue) metric.MeasurementOption {
 	all := append([]attribute.KeyValue{
 		operationKey.String(string(info.Operation)), guaranteeKey.String(info.Guarantee.String()),

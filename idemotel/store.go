@@ -20,8 +20,8 @@ func (t *Telemetry) Store(d driver.Driver) driver.Driver {
 	return &measuredStore{Driver: d, requestDuration: t.requestDuration, name: d.Capabilities().Name}
 }
 
-// measuredStore measures the requests to a driver. Optional interfaces other than [driver.Transactor] are
-// found through Unwrap.
+// measuredStore measures the requests to a driver. Optional interfaces other than
+// [driver.Transactor] are found through Unwrap.
 type measuredStore struct {
 	driver.Driver
 

@@ -16,8 +16,8 @@ func (k textKey) String(value string) attribute.KeyValue {
 	return attribute.Key(k).String(escapeInvalidUTF8(value))
 }
 
-// escapeInvalidUTF8 replaces each byte that isn't part of a UTF-8 character with an escape sequence, such as \xfc. One such byte
-// can make an OTLP exporter drop its whole batch.
+// escapeInvalidUTF8 replaces each byte that isn't part of a UTF-8 character with an escape
+// sequence, such as \xfc. One such byte can make an OTLP exporter drop its whole batch.
 func escapeInvalidUTF8(text string) string {
 	if utf8.ValidString(text) {
 		return text

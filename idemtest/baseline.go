@@ -5,10 +5,12 @@ import (
 	"testing"
 )
 
-// runBaseline makes the call without faults, which finds its points and the writes that each schedule must make.
+// runBaseline makes the call without faults, which finds its points and the writes that each
+// schedule must make.
 //
-// If the test watches SQL, it makes the call twice and returns the second run. State that survives a schedule is the most common
-// mistake in such a test, and it would otherwise fail every subtest with a message that blames the handler.
+// If the test watches SQL, it makes the call twice and returns the second run. State that survives
+// a schedule is the most common mistake in such a test, and it would otherwise fail every subtest
+// with a message that blames the handler.
 func (c *config) runBaseline(tb testing.TB) *world {
 	tb.Helper()
 
@@ -38,8 +40,8 @@ func (c *config) runBaseline(tb testing.TB) *world {
 	return second
 }
 
-// missedItsPool reports whether w failed in a new way after its first process sent no statements through its pool, although the
-// earlier run's did.
+// missedItsPool reports whether w failed in a new way after its first process sent no statements
+// through its pool, although the earlier run's did.
 func (w *world) missedItsPool(earlier *world) bool {
 	if len(w.problems) == 0 || slices.Contains(earlier.problems, w.problems[0]) {
 		return false

@@ -11,7 +11,8 @@ import (
 
 var errNoFunds = errors.New("insufficient funds")
 
-// wallet is an ExactlyOnce call that debits an account, and then finds out whether the balance covered it.
+// wallet is an ExactlyOnce call that debits an account, and then finds out whether the balance
+// covered it.
 type wallet struct {
 	policy          idem.FailurePolicy
 	isEmpty         bool

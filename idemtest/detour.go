@@ -6,9 +6,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// This file checks fallback paths. A function takes one when it moves on to other steps after a transient
-// failure, for example by trying a second provider. idem doesn't store that failure, so if the process crashes
-// on the fallback path, the next run takes the usual path as well.
+// This file checks fallback paths. A function takes one when it moves on to other steps after a
+// transient failure, for example by trying a second provider. idem doesn't store that failure, so
+// if the process crashes on the fallback path, the next run takes the usual path as well.
 
 // stepOutcome records that a process completed or released a step.
 type stepOutcome struct {
@@ -17,8 +17,8 @@ type stepOutcome struct {
 	completed bool   // false if the step's key was released
 }
 
-// recordStepOutcome notes how a step or job ended, and ignores other keys. recorded is true after Complete and
-// false after Release. If that request failed with err, nothing is noted.
+// recordStepOutcome notes how a step or job ended, and ignores other keys. recorded is true after
+// Complete and false after Release. If that request failed with err, nothing is noted.
 func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 	if step := stepOrJobLabel(key); step != "" && err == nil {
 		p.world.update(func() {
@@ -27,15 +27,16 @@ func (p *Process) recordStepOutcome(key driver.Key, recorded bool, err error) {
 	}
 }
 
-// fallbackPath describes the additional crash in a schedule whose first fault makes the function take a fallback path.
+// fallbackPath describes the additional crash in a schedule whose first fault makes the function
+// take a fallback path.
 type fallbackPath struct {
 	crashAfterStep      faultInjection // hits the first process after it finishes a fallback step
 	failedStep          string         // the step whose failure led to the fallback path
 	baselineEffectCount int            // how many effects the call has without faults
 }
 
-// findFallbackPath reports whether the first process took a fallback path, meaning that after one step failed,
-// it completed another that the baseline never ran.
+// findFallbackPath reports whether the first process took a fallback path, meaning that after one
+// step failed, it completed another that the baseline never ran.
 func (w *world) findFallbackPath(baseline *world) (fallbackPath, bool) {
 	var failed []string
 	for _, end := range w.stepOutcomes {

@@ -11,10 +11,12 @@ import (
 	"github.com/idem-go/idem/internal/outcome/envelope"
 )
 
-// A program stores a type from its main package as main.Receipt, but go test gives that package an import path. A saved version
-// has to use the program's name, or the test would demand a name for idem.WithTypeName that production never stored.
+// A program stores a type from its main package as main.Receipt, but go test gives that package an
+// import path. A saved version has to use the program's name, or the test would demand a name for
+// idem.WithTypeName that production never stored.
 
-// testedMainPath returns the import path of the package under test if that's a command, and "main" otherwise.
+// testedMainPath returns the import path of the package under test if that's a command, and "main"
+// otherwise.
 var testedMainPath = sync.OnceValue(func() string {
 	// ImportDir finds the package's name even if it returns an error about some of its files.
 	pkg, _ := build.ImportDir(".", 0)
@@ -25,7 +27,8 @@ var testedMainPath = sync.OnceValue(func() string {
 	return strings.TrimSuffix(info.Path, ".test")
 })
 
-// productionTypeName also undoes Go 1.27's renaming of json.RawMessage, which idem ignores, so that upgrading Go needs no save.
+// productionTypeName also undoes Go 1.27's renaming of json.RawMessage, which idem ignores, so that
+// upgrading Go needs no save.
 func productionTypeName(name string) string {
 	name = strings.ReplaceAll(name, "encoding/json/jsontext.Value", "encoding/json.RawMessage")
 	return strings.ReplaceAll(name, testedMainPath()+".", "main.")
@@ -37,7 +40,8 @@ func withProductionTypeNames(record versionfile.Record) versionfile.Record {
 	return record
 }
 
-// withTestTypeNames undoes [withProductionTypeNames] for the types that the current version still stores.
+// withTestTypeNames undoes [withProductionTypeNames] for the types that the current version still
+// stores.
 func withTestTypeNames(record versionfile.Record, current []string) versionfile.Record {
 	testTypeName := func(saved string) string {
 		for _, name := range current {
@@ -65,7 +69,8 @@ func renameType(stored versionfile.Bytes, rename func(string) string) versionfil
 	return versionfile.Bytes(envelope.Close(data))
 }
 
-// splitStoredName separates a type's name from the prefix that an input has under idem.WithResumeValues.
+// splitStoredName separates a type's name from the prefix that an input has under
+// idem.WithResumeValues.
 func splitStoredName(value envelope.Outcome) (prefix, typeName string) {
 	typeName, _, err := outcome.CutValues(&value)
 	if err != nil {

@@ -11,7 +11,8 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
-// memoryStore is the default store. It extends the memory driver with transactions that contain only records.
+// memoryStore is the default store. It extends the memory driver with transactions that contain
+// only records.
 type memoryStore struct{ *idemmemory.Store }
 
 func openMemory(tb testing.TB) driver.Driver {
@@ -31,7 +32,8 @@ func (m memoryStore) Capabilities() driver.Capabilities {
 	return caps
 }
 
-// undoLog lists the records to delete if a transaction rolls back, including any that its nested transactions wrote.
+// undoLog lists the records to delete if a transaction rolls back, including any that its nested
+// transactions wrote.
 type undoLog struct {
 	mu      sync.Mutex
 	records []driver.ResolveParams

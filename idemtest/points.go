@@ -8,14 +8,16 @@ import (
 
 // This file numbers the statements that share a name, as in "SELECT accounts 2".
 //
-// Goroutines can send their queries in any order. If those were numbered as they arrive, the schedules for the first and the
-// second query might both fail the same one. Each statement therefore keeps the number that it has in the run without faults.
+// Goroutines can send their queries in any order. If those were numbered as they arrive, the
+// schedules for the first and the second query might both fail the same one. Each statement
+// therefore keeps the number that it has in the run without faults.
 
-// sentStatement identifies a statement across runs. text and args are empty in a transaction, whose statements have a fixed order.
+// sentStatement identifies a statement across runs. text and args are empty in a transaction, whose
+// statements have a fixed order.
 type sentStatement struct{ name, text, args string }
 
-// nameStatementPoint returns the name of a statement's fault point, which is unique within the process. The caller must hold
-// world.mu.
+// nameStatementPoint returns the name of a statement's fault point, which is unique within the
+// process. The caller must hold world.mu.
 func (p *Process) nameStatementPoint(st statement, inTx bool) string {
 	sent := sentStatement{name: st.Name}
 	if !inTx {
@@ -24,7 +26,8 @@ func (p *Process) nameStatementPoint(st statement, inTx bool) string {
 
 	p.sql.sent = append(p.sql.sent, sent)
 
-	// Texts and arguments may contain times or random IDs, so an exact match is only the first choice.
+	// Texts and arguments may contain times or random IDs, so an exact match is only the first
+	// choice.
 	for _, matches := range []func(sentStatement) bool{
 		func(known sentStatement) bool { return known == sent },
 		func(known sentStatement) bool { return known.text == sent.text },
@@ -50,8 +53,9 @@ func (p *Process) takePoint(name string, index int) bool {
 	return free
 }
 
-// orderStatements groups statements by name, in the order of their points. Those outside a transaction are sorted among
-// themselves, so that a subtest fails the same statement every time you run it.
+// orderStatements groups statements by name, in the order of their points. Those outside a
+// transaction are sorted among themselves, so that a subtest fails the same statement every time
+// you run it.
 func orderStatements(sent []sentStatement) map[string][]sentStatement {
 	byName := map[string][]sentStatement{}
 	for _, s := range sent {

@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/internal/sqlsim"
 )
 
-// processSQL is what one process did through its watched pools, which come from [Process.DB] or package idempgxtest. world.mu
-// guards it.
+// processSQL is what one process did through its watched pools, which come from [Process.DB] or
+// package idempgxtest. world.mu guards it.
 type processSQL struct {
 	pools    []sqlsim.Pool
 	sessions []*session
@@ -41,8 +41,8 @@ func (s sqlSimulator) Connect() sqlsim.Session {
 	return opened
 }
 
-// closePools ends a dead process's connections. That must happen before any other process continues, because it could wait for
-// their locks, or find the pool in a package variable.
+// closePools ends a dead process's connections. That must happen before any other process
+// continues, because it could wait for their locks, or find the pool in a package variable.
 func (p *Process) closePools() {
 	var pools []sqlsim.Pool
 	p.world.update(func() { pools, p.sql.pools = p.sql.pools, nil })
@@ -51,11 +51,13 @@ func (p *Process) closePools() {
 	}
 }
 
-// endedWhileCommitting reports whether the process ended before it learned if some writes were committed. That happens if another
-// goroutine crashes it, or if it's a duplicate that gives up on a slow database. The caller must hold world.mu.
+// endedWhileCommitting reports whether the process ended before it learned if some writes were
+// committed. That happens if another goroutine crashes it, or if it's a duplicate that gives up on
+// a slow database. The caller must hold world.mu.
 func (p *Process) endedWhileCommitting() bool {
 	return slices.ContainsFunc(p.sql.sessions, func(s *session) bool { return s.committing })
 }
 
-// hasOwnTx reports whether the process has a transaction open on a watched pool. The caller must hold world.mu.
+// hasOwnTx reports whether the process has a transaction open on a watched pool. The caller must
+// hold world.mu.
 func (p *Process) hasOwnTx() bool { return slices.ContainsFunc(p.sql.sessions, (*session).inTx) }

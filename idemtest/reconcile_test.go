@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// reconcilingLater sends key to a provider that doesn't deduplicate. After a delay, its reconciler passes the charge's ID, or "" if
-// there is none, to decide.
+// reconcilingLater sends key to a provider that doesn't deduplicate. After a delay, its reconciler
+// passes the charge's ID, or "" if there is none, to decide.
 func reconcilingLater(key string, decide func(id string) (idem.Outcome, error)) version {
 	return func(p *Process) Call {
 		charge := p.Effect("charge")
@@ -52,7 +52,8 @@ func TestCorrectReconcilerSettlesEveryOutcome(t *testing.T) {
 	}
 }
 
-// A retry whose input differs from the stored one claims a second time, to adopt that input, before it reconciles.
+// A retry whose input differs from the stored one claims a second time, to adopt that input, before
+// it reconciles.
 func TestDelayIsSkippedUntilAClaimReconciles(t *testing.T) {
 	t.Parallel()
 	type order struct{ ID, Trace int64 }

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// wantVerdict runs a schedule with two faults. want is the first line of its report, or "" if it must pass.
+// wantVerdict runs a schedule with two faults. want is the first line of its report, or "" if it
+// must pass.
 func wantVerdict(t *testing.T, build func(*Process) Call, s faultSchedule, want string) {
 	t.Helper()
 	c, err := newConfig(build, nil)
@@ -61,7 +62,8 @@ func TestCallThatWaitsForItsCallerIsNotResumed(t *testing.T) {
 	t.Parallel()
 	runs := 0
 	c, err := newConfig(func(p *Process) Call {
-		// Only the deprecated defaults assume that errRefused is permanent, and leave the call to its caller.
+		// Only the deprecated defaults assume that errRefused is permanent, and leave the call to
+		// its caller.
 		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
 		p.Resume(op)
 		pay, err := idem.Wrap(op, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
@@ -108,7 +110,8 @@ func TestLostReplyOfTheStoreIsNoDifferingReplay(t *testing.T) {
 	wantVerdict(t, mistakes["event before the commit"].as(false), s, "")
 }
 
-// mailingAfterTheCall sends a mail after each call. answer makes the response from the error of the mail.
+// mailingAfterTheCall sends a mail after each call. answer makes the response from the error of the
+// mail.
 func mailingAfterTheCall(answer func(p *Process, err error) (string, error)) func(*Process) Call {
 	return func(p *Process) Call {
 		op, mail := quietOperation(p, "orders", idem.AtLeastOnce), p.Effect("mail", Keyed())

@@ -16,7 +16,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/failing"
 )
 
-// pointNames returns the points of statements that a process sends outside a transaction, if the run without faults sent known.
+// pointNames returns the points of statements that a process sends outside a transaction, if the
+// run without faults sent known.
 func pointNames(t *testing.T, known, statements []sqlsim.Statement) (names []string) {
 	t.Helper()
 	c := new(config)
@@ -109,7 +110,8 @@ func TestCallThatHangsInItsTransactionIsNotBlamedOnAMutex(t *testing.T) {
 	})
 }
 
-// exploreWithSharedMutex tests a handler whose mutex outlives a crash. A call counts as hung as soon as it has to wait for it.
+// exploreWithSharedMutex tests a handler whose mutex outlives a crash. A call counts as hung as
+// soon as it has to wait for it.
 func exploreWithSharedMutex(t *testing.T, watchesSQL bool) {
 	t.Helper()
 	var shared sync.Mutex

@@ -18,8 +18,8 @@ type statement struct {
 	enlistedKey driver.Key // set if origin is fromEnlist
 }
 
-// statementOrigin says who sent a statement. The store writes in the application's transactions too, and those writes must not
-// count as the application's.
+// statementOrigin says who sent a statement. The store writes in the application's transactions
+// too, and those writes must not count as the application's.
 type statementOrigin int
 
 const (
@@ -51,13 +51,14 @@ func describeStatement(ctx context.Context, raw sqlsim.Statement) statement {
 	return st
 }
 
-// canFail reports whether the statement is a fault point. A rollback isn't, because database/sql sends some from a goroutine of its
-// own, so they'd come and go between runs.
+// canFail reports whether the statement is a fault point. A rollback isn't, because database/sql
+// sends some from a goroutine of its own, so they'd come and go between runs.
 func (st statement) canFail() bool {
 	return st.origin != fromIdem && st.Kind != sqltext.Rollback && st.Kind != sqltext.RollbackToSavepoint
 }
 
-// watchedMarks follows the store's work for Enlist, and labels the statements that it sends in the application's transaction.
+// watchedMarks follows the store's work for Enlist, and labels the statements that it sends in the
+// application's transaction.
 type watchedMarks struct {
 	enlist.Marks
 

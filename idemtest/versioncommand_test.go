@@ -1,6 +1,7 @@
 package idemtest
 
-// These tests run Explore in a child process, to see what a user sees with go test's flags and the environment.
+// These tests run Explore in a child process, to see what a user sees with go test's flags and the
+// environment.
 
 import (
 	"os"

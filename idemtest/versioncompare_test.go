@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// refactor is a change to a deployed version, in a form that breaks its requests, a form that doesn't, or both.
+// refactor is a change to a deployed version, in a form that breaks its requests, a form that
+// doesn't, or both.
 type refactor struct {
 	old, broken, safe version
 	findings          []string // parts of the report about broken
@@ -414,7 +415,8 @@ func refactors() map[string]refactor {
 	}
 }
 
-// check saves the old version, and tries the other two against it. It returns the old version's file.
+// check saves the old version, and tries the other two against it. It returns the old version's
+// file.
 func (r refactor) check(t *testing.T, opts ...Option) (saved string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -441,7 +443,8 @@ func (r refactor) check(t *testing.T, opts ...Option) (saved string) {
 	return before[0]
 }
 
-// wantCompleteEndings fails if a version couldn't finish its own states, which would weaken their checks.
+// wantCompleteEndings fails if a version couldn't finish its own states, which would weaken their
+// checks.
 func wantCompleteEndings(t *testing.T, saved string) {
 	t.Helper()
 	if strings.Contains(saved, `"incomplete"`) {

@@ -8,14 +8,16 @@ import (
 	"github.com/idem-go/idem/internal/owner"
 )
 
-// Plain descriptions, holds, the doctor's owner, and the empty one have no shape that idemtest recognizes.
+// Plain descriptions, holds, the doctor's owner, and the empty one have no shape that idemtest
+// recognizes.
 func TestOwnerFormsAreRecognizedByTheirShape(t *testing.T) {
 	t.Parallel()
 
 	const process = "process 7 on web-1"
 	long := strings.Repeat("a", 2*driver.MaxOwner)
 
-	// form builds the owner from a description. Saving a version drops that description, and must keep all the rest.
+	// form builds the owner from a description. Saving a version drops that description, and must
+	// keep all the rest.
 	for name, row := range map[string]struct {
 		form         func(description string) string
 		descriptions []string

@@ -16,7 +16,8 @@ import (
 
 var renamedHeader = idemhttp.WithHeaderNames("Request-Key", idemhttp.DefaultReplayed)
 
-// copyingKeyTo is a route that copies the request's key to another header. Its handler also works without a key.
+// copyingKeyTo is a route that copies the request's key to another header. Its handler also works
+// without a key.
 func copyingKeyTo(header string, opts ...idemhttp.Option) version {
 	return func(p *Process) Call {
 		defaults := []idemhttp.Option{idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler))}

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// ownRow simulates a row that a saga inserts and then loads. Like a real row, it's missing from a saved state.
+// ownRow simulates a row that a saga inserts and then loads. Like a real row, it's missing from a
+// saved state.
 func ownRow() (insert, load body, emptyTable Option) {
 	var missing error
 	insert = inStep("insert", func(*Process) func(context.Context) (string, error) {

@@ -162,7 +162,8 @@ func edited[T any](result T, opts ...idem.OperationOption) version {
 	return returning(result, append(opts, idem.WithTypeName[T]("receipt"))...)
 }
 
-// editedLeniently is [edited] on an operation from idem.NewOperation, which replays a renamed field as zero instead of failing.
+// editedLeniently is [edited] on an operation from idem.NewOperation, which replays a renamed field
+// as zero instead of failing.
 func editedLeniently[T any](result T) version {
 	return func(p *Process) Call {
 		op, err := idem.NewOperation("payments", p.Store(), idem.AtLeastOnce,

@@ -7,7 +7,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// sqlHistory is what all the processes in a schedule did through their watched pools. world.mu guards it.
+// sqlHistory is what all the processes in a schedule did through their watched pools. world.mu
+// guards it.
 type sqlHistory struct {
 	watched        bool         // a process opened a watched pool, which turns on the checks in checksql.go
 	joinsOtherPool *atomic.Bool // the store's flag, if [Process.DB] set it
@@ -44,7 +45,8 @@ func (h *sqlHistory) commit(tx *ownTx) {
 	h.committedPastError = h.committedPastError || tx.enlisted && tx.hadFailure
 }
 
-// writeNames returns the name of each write in order, without repeats. It includes writes that were rolled back.
+// writeNames returns the name of each write in order, without repeats. It includes writes that were
+// rolled back.
 func (h *sqlHistory) writeNames() (names []string) {
 	for _, write := range h.writes {
 		if !slices.Contains(names, write.name) {

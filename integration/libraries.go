@@ -1,8 +1,8 @@
 //go:build libraries
 
-// Package integration is never built. Its imports keep go mod tidy from dropping the libraries that only other
-// modules use, so that this module's go.mod can select their newest versions for the whole workspace.
-// scripts/raise-libraries reports a library that's missing here.
+// Package integration is never built. Its imports keep go mod tidy from dropping the libraries that
+// only other modules use, so that this module's go.mod can select their newest versions for the
+// whole workspace. scripts/raise-libraries reports a library that's missing here.
 package integration
 
 import (

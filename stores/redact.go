@@ -11,15 +11,17 @@ import (
 var (
 	userAndPasswordPattern = regexp.MustCompile(`^[^:]*:/*([^:/]*):(.*?)@`)
 	secretParameterPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*(?:password|passwd|pwd|secret|token|authMechanismProperties)[\w.-]*=([^&]*)`)
-	// inlinePrivateKeyPattern matches a parameter whose value is a private key, in PEM or as bare base64, instead of a file name.
+	// inlinePrivateKeyPattern matches a parameter whose value is a private key, in PEM or as bare
+	// base64, instead of a file name.
 	inlinePrivateKeyPattern = regexp.MustCompile(`(?i)[?&;][\w.-]*=([^&]*PRIVATE(?: |\+|%20)KEY[^&]*|(?:MI|MH|MC4|LS0t)[^&.]{60,})`)
 )
 
-// secrets returns the passwords and keys in the URL, both encoded and decoded. The longest come first, since
-// redacting a short secret inside a longer one would leave the rest visible.
+// secrets returns the passwords and keys in the URL, both encoded and decoded. The longest come
+// first, since redacting a short secret inside a longer one would leave the rest visible.
 func (u URL) secrets() []string {
 	var found []string
-	// A password that equals the user name is not hidden: errors show the user name, so hiding it there would reveal the password.
+	// A password that equals the user name is not hidden: errors show the user name, so hiding it
+	// there would reveal the password.
 	if match := userAndPasswordPattern.FindStringSubmatch(u.Address + "#" + u.Name); len(match) > 0 && match[1] != match[2] {
 		found = append(strings.Split(match[2], "#"), unescape(match[2]))
 	}
@@ -58,8 +60,8 @@ func (u URL) redact(err error) error {
 	return &redactedError{text: text, is: func(target error) bool { return errors.Is(err, target) }}
 }
 
-// redactedError is an error with the secrets removed from its message. It has no Unwrap method, because some
-// loggers print every wrapped error.
+// redactedError is an error with the secrets removed from its message. It has no Unwrap method,
+// because some loggers print every wrapped error.
 type redactedError struct {
 	text string
 	is   func(target error) bool

@@ -70,7 +70,8 @@ func (s enlistingService) change(args ...string) result {
 	return s.command(append(args, "--fence", strconv.FormatInt(fence, 10), "--why", "test", "--yes")...)
 }
 
-// wantShownCommit checks that show reports the commit and what a retry receives, and doesn't list the mark as a step.
+// wantShownCommit checks that show reports the commit and what a retry receives, and doesn't list
+// the mark as a step.
 func (s enlistingService) wantShownCommit(status, retryReceives string) {
 	s.t.Helper()
 	text := s.command("show").stdout

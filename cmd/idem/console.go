@@ -50,8 +50,9 @@ With --actions, you can also record what happened to a key, rerun idem.Later job
 	return cmd
 }
 
-// serveConsole serves the console until the command is interrupted. It listens under a random path, because
-// the port is reachable by the machine's other users and by any website that's open in the browser.
+// serveConsole serves the console until the command is interrupted. It listens under a random path,
+// because the port is reachable by the machine's other users and by any website that's open in the
+// browser.
 func serveConsole(cmd *cobra.Command, pages http.Handler, port uint16, log *slog.Logger) error {
 	ctx := cmd.Context()
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", port))

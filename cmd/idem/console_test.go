@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// startConsole starts idem console, and returns the address that it prints. At the end of the
-// test, it stops the console and checks its exit status.
+// startConsole starts idem console, and returns the address that it prints. At the end of the test,
+// it stops the console and checks its exit status.
 func startConsole(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := newCommand(t, append([]string{"console"}, args...)...)

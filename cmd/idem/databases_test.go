@@ -30,7 +30,8 @@ func ownDatabase(t *testing.T, dsn string) string {
 	return "mysql://" + account + "@" + host + "/" + name
 }
 
-// ownMongoDatabase returns the URL of a store in a new database of MongoDB, which is dropped after the test.
+// ownMongoDatabase returns the URL of a store in a new database of MongoDB, which is dropped after
+// the test.
 func ownMongoDatabase(t *testing.T, url string) string {
 	t.Helper()
 	name := testenv.UniqueName()

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// rewriteSingleDashFlags keeps older command lines such as "idem serve -listen :8080" working, by adding
-// the second dash that cobra requires. It skips the flags' values, which may also begin with a dash.
+// rewriteSingleDashFlags keeps older command lines such as "idem serve -listen :8080" working, by
+// adding the second dash that cobra requires. It skips the flags' values, which may also begin with
+// a dash.
 func rewriteSingleDashFlags(args []string) []string {
 	if len(args) == 0 || args[0] != "serve" {
 		return args

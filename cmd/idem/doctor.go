@@ -61,8 +61,8 @@ anything needs to change, it prints instructions below the table and exits with 
 	return cmd
 }
 
-// addUnsupportedGuarantees reports a problem for each guarantee that --guarantee asked for but the store
-// doesn't support. Otherwise, doctor would omit it and pass.
+// addUnsupportedGuarantees reports a problem for each guarantee that --guarantee asked for but the
+// store doesn't support. Otherwise, doctor would omit it and pass.
 func addUnsupportedGuarantees(h *admin.Health, names []string) {
 	for _, g := range []driver.Guarantee{driver.AtLeastOnce, driver.AtMostOnce, driver.ExactlyOnce} {
 		supported := slices.ContainsFunc(h.Guarantees, func(f admin.Fitness) bool { return f.Guarantee == g })

@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/dynamo"
 )
 
-// useDynamoDB points the AWS SDK at the emulator, both in this process and in the commands that it starts.
+// useDynamoDB points the AWS SDK at the emulator, both in this process and in the commands that it
+// starts.
 func useDynamoDB(t *testing.T) *dynamo.Proxy {
 	t.Helper()
 	proxy := dynamo.NewProxy(t)

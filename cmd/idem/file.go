@@ -6,12 +6,12 @@ import (
 	"os"
 )
 
-// maxFileSize limits files passed on the command line, because parsing one takes many times its size in
-// memory.
+// maxFileSize limits files passed on the command line, because parsing one takes many times its
+// size in memory.
 const maxFileSize = 32 << 20
 
-// readLimitedFile reads a file of up to maxFileSize bytes. It counts the bytes instead of checking the
-// file's size, because the file may be a pipe.
+// readLimitedFile reads a file of up to maxFileSize bytes. It counts the bytes instead of checking
+// the file's size, because the file may be a pipe.
 func readLimitedFile(path string) ([]byte, error) {
 	file, err := os.Open(path) //nolint:gosec // the user chooses the file
 	if err != nil {

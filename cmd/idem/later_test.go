@@ -61,7 +61,8 @@ func TestShowPrintsTheKeyThatAStepHasPassedOn(t *testing.T) {
 	}
 }
 
-// unsent returns a store with a waiting call and a dead letter, and a function that runs what is due and returns what it has sent.
+// unsent returns a store with a waiting call and a dead letter, and a function that runs what is
+// due and returns what it has sent.
 func unsent(t *testing.T) (address string, resume func() []string) {
 	t.Helper()
 	address = newFile(t)

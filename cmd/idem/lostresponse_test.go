@@ -71,7 +71,8 @@ func TestShowDoesNotTakeAStoredResponseForALostOne(t *testing.T) {
 	}
 }
 
-// A key that ends by its commit mark is kept only for the operation's retention, after which a retry would pay again.
+// A key that ends by its commit mark is kept only for the operation's retention, after which a
+// retry would pay again.
 func TestLostResponseIsKeptAsLongAsItsHandlerAsked(t *testing.T) {
 	t.Parallel()
 	const month = 30 * 24 * time.Hour

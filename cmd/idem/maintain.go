@@ -135,8 +135,8 @@ interrupt it at any time.`,
 	return cmd
 }
 
-// purge deletes expired records, erases expired results from tombstones, and prints how many of each there
-// were.
+// purge deletes expired records, erases expired results from tombstones, and prints how many of
+// each there were.
 func purge(cmd *cobra.Command, s *admin.Store, scan bool, progress func(int)) error {
 	count := func(n int, noun string) string {
 		return humanize.Comma(int64(n)) + " " + english.PluralWord(n, noun, "")

@@ -15,8 +15,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// beforeTLS starts an at-most-once gateway in front of a service with the TLS settings. The service answers with the
-// HTTP version of the request, the protocol of ALPN, and whether the session was resumed.
+// beforeTLS starts an at-most-once gateway in front of a service with the TLS settings. The service
+// answers with the HTTP version of the request, the protocol of ALPN, and whether the session was
+// resumed.
 func beforeTLS(t *testing.T, settings *tls.Config) (*process, *httptest.Server) {
 	t.Helper()
 	if runtime.GOOS != "linux" {

@@ -19,7 +19,8 @@ import (
 
 const settleScript = "../../examples/settle/settle.py"
 
-// gatewayIncident is a gateway whose service dropped its connections an hour ago, and an operator who follows the guide.
+// gatewayIncident is a gateway whose service dropped its connections an hour ago, and an operator
+// who follows the guide.
 type gatewayIncident struct {
 	gateway *process
 	shell   operatorShell

@@ -13,8 +13,8 @@ const stepKeyHelp = `--purpose computes the key that Attempt.StepKey returns for
 sent, and a misspelled purpose or step also yields a key, which the provider has never seen. Check that at least some
 of the keys match the provider's before you record --not-run, or you may pay twice.`
 
-// stepKeyFlags holds --purpose and --step, which recompute the key that a function sent to a provider, so
-// that an operator can look up the request there.
+// stepKeyFlags holds --purpose and --step, which recompute the key that a function sent to a
+// provider, so that an operator can look up the request there.
 type stepKeyFlags struct {
 	cmd     *cobra.Command
 	purpose string
@@ -29,8 +29,8 @@ func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
 	return f
 }
 
-// isRequested reports whether --purpose was passed. Checking for an empty value wouldn't work, because ""
-// is a valid purpose.
+// isRequested reports whether --purpose was passed. Checking for an empty value wouldn't work,
+// because "" is a valid purpose.
 func (f *stepKeyFlags) isRequested() bool { return f.cmd.Flags().Changed("purpose") }
 
 func (f *stepKeyFlags) check() error {

@@ -13,11 +13,12 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// storeEnvVar names the environment variable for the store's URL. It's safer than --store for a URL with a
-// password, because any user on the machine can read a process's command line.
+// storeEnvVar names the environment variable for the store's URL. It's safer than --store for a URL
+// with a password, because any user on the machine can read a process's command line.
 const storeEnvVar = "IDEM_STORE"
 
-// addStoreFlag adds --store. The returned function yields its value, falling back to the environment.
+// addStoreFlag adds --store. The returned function yields its value, falling back to the
+// environment.
 func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 	flag := cmd.Flags().String("store", "", fmt.Sprintf("the store's URL: %s (default $%s)", stores.Forms, storeEnvVar))
 	return func() (string, error) {
@@ -31,16 +32,16 @@ func addStoreFlag(cmd *cobra.Command) func() (string, error) {
 	}
 }
 
-// setRunWithStore makes cmd open the store that --store selects and pass it to f. Changes to records are
-// logged to standard error and, if auditLog names a file, to that file too.
+// setRunWithStore makes cmd open the store that --store selects and pass it to f. Changes to
+// records are logged to standard error and, if auditLog names a file, to that file too.
 func setRunWithStore(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, s *admin.Store) error) {
 	setRunWithDriver(cmd, auditLog, func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error {
 		return f(cmd, args, admin.New(d, admin.LogTo(log)))
 	})
 }
 
-// setRunWithDriver makes cmd open the audit log and the store, and pass the bare driver to f. Most commands
-// use setRunWithStore instead.
+// setRunWithDriver makes cmd open the audit log and the store, and pass the bare driver to f. Most
+// commands use setRunWithStore instead.
 func setRunWithDriver(cmd *cobra.Command, auditLog *string, f func(cmd *cobra.Command, args []string, d driver.Driver, log *slog.Logger) error) {
 	address := addStoreFlag(cmd)
 	cmd.RunE = wrapInActionError(func(cmd *cobra.Command, args []string) error {

@@ -27,15 +27,17 @@ const (
 	testGuide   = "../../docs/how-to/test-crashes.md"
 )
 
-// TestTranscriptsInTheGuidesAreTrue runs the commands that find a record, check a store and test an API.
+// TestTranscriptsInTheGuidesAreTrue runs the commands that find a record, check a store and test an
+// API.
 func TestTranscriptsInTheGuidesAreTrue(t *testing.T) {
 	t.Parallel()
 	guide := section(t, settleGuide, "Find a record") + section(t, testGuide, "Test a running API")
 	runTranscripts(t, guide, storeEnvVar+"="+guideStore(t), "URL="+guideAPI(t))
 }
 
-// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of docs/how-to/settle-an-unknown-outcome.md.
-// The gateway was killed while the service was working on the payment pay-42.
+// TestOperatorResolvesAPaymentAfterTheGatewayWasKilled runs the commands of
+// docs/how-to/settle-an-unknown-outcome.md. The gateway was killed while the service was working on
+// the payment pay-42.
 func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	t.Parallel()
 	service := upstream(t)
@@ -112,8 +114,8 @@ func runTranscripts(t *testing.T, guide string, environ ...string) {
 	}
 }
 
-// changing matches the parts of an output that differ from run to run: times, fences, processes
-// and ports.
+// changing matches the parts of an output that differ from run to run: times, fences, processes and
+// ports.
 var changing = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(\.\d+Z)?|\b\d{16}\b|` +
 	`\bnow\b|\b\d+ (second|minute)s? ago\b|process \d+ on \S+|127\.0\.0\.1:\d+`)
 
@@ -148,7 +150,8 @@ func guideStore(t *testing.T) string {
 	return address
 }
 
-// guideAPI returns the address of an API whose payments are safe to retry, and whose refunds are not.
+// guideAPI returns the address of an API whose payments are safe to retry, and whose refunds are
+// not.
 func guideAPI(t *testing.T) string {
 	t.Helper()
 	protect, err := idemhttp.New(operation(t, open(t, newFile(t)), "api", idem.AtLeastOnce), idemhttp.WithoutPrincipal())

@@ -40,8 +40,8 @@ func claimAndCrash(t *testing.T, op *idem.Operation, key string) driver.Key {
 	}
 }
 
-// checkStepKeys checks that the command and Operation.Unknown both compute the keys that a function sent, and that the records
-// can then be settled.
+// checkStepKeys checks that the command and Operation.Unknown both compute the keys that a function
+// sent, and that the records can then be settled.
 func checkStepKeys(t *testing.T, address string, name idem.Alias) {
 	t.Helper()
 	op := operation(t, open(t, address), name, idem.AtMostOnce)

@@ -16,7 +16,8 @@ import (
 // crashPointEnvVar is the environment variable that tells a child process which point to crash at.
 const crashPointEnvVar = "IDEM_FAULTS_CRASH_AT"
 
-// crashPointsFD is the file descriptor where a child process writes the name of each point it reaches.
+// crashPointsFD is the file descriptor where a child process writes the name of each point it
+// reaches.
 const crashPointsFD = 3
 
 // Crasher counts the points that a child process reaches and kills the process at one of them. A

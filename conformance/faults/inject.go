@@ -51,8 +51,8 @@ func Seeded(seed uint64, share float64, ways ...CallFault) func(Call) CallFault 
 	}
 }
 
-// faultInjectingDriver is the driver that Inject returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
-// interfaces.
+// faultInjectingDriver is the driver that Inject returns. Its Unwrap method lets [driver.As] find
+// the wrapped driver's optional interfaces.
 type faultInjectingDriver struct {
 	driver.Driver
 

@@ -20,8 +20,8 @@ import (
 
 var ways = []faults.CallFault{{Before: true}, {After: true}, {Twice: true}, {Delay: 50 * time.Millisecond}}
 
-// TestGuaranteesHoldUnderFaults makes concurrent calls with a few keys. Every kind of fault is injected into the store
-// calls. Under AtMostOnce, no function may run twice.
+// TestGuaranteesHoldUnderFaults makes concurrent calls with a few keys. Every kind of fault is
+// injected into the store calls. Under AtMostOnce, no function may run twice.
 func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(20) {

@@ -18,8 +18,8 @@ func WithPoints(d driver.Driver, c *Crasher) driver.Driver {
 	return &crashPointDriver{Driver: d, crasher: c}
 }
 
-// crashPointDriver is the driver that WithPoints returns. Its Unwrap method lets [driver.As] find the wrapped driver's optional
-// interfaces.
+// crashPointDriver is the driver that WithPoints returns. Its Unwrap method lets [driver.As] find
+// the wrapped driver's optional interfaces.
 type crashPointDriver struct {
 	driver.Driver
 

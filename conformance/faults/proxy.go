@@ -87,8 +87,8 @@ func (p *Proxy) Handle(f func(Message) Fault) {
 	p.faultFor, p.messageCounts = f, [ToClient + 1]int{}
 }
 
-// RoundTrips returns the number of round trips since the proxy was created. A round trip begins when a client sends its
-// first message, or the first one after a reply.
+// RoundTrips returns the number of round trips since the proxy was created. A round trip begins
+// when a client sends its first message, or the first one after a reply.
 func (p *Proxy) RoundTrips() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -20,8 +20,8 @@ func (p *Proxy) Silence(directions ...Direction) {
 	}
 }
 
-// SilenceAll simulates a server that stopped responding altogether. It makes open connections hang as
-// [Proxy.Silence] does, and new ones too, although the proxy still accepts them.
+// SilenceAll simulates a server that stopped responding altogether. It makes open connections hang
+// as [Proxy.Silence] does, and new ones too, although the proxy still accepts them.
 func (p *Proxy) SilenceAll(directions ...Direction) {
 	p.mu.Lock()
 	p.newConnsSilenced.add(directions)

@@ -37,8 +37,8 @@ type Options struct {
 	Parallel  int // how many histories run concurrently (default [DefaultParallel])
 }
 
-// maxFailuresShown is how many histories can break a rule or time out before the search stops. Since several
-// run at the same time, a few more may be printed.
+// maxFailuresShown is how many histories can break a rule or time out before the search stops.
+// Since several run at the same time, a few more may be printed.
 const maxFailuresShown = 3
 
 // Check runs random histories against a driver and fails the test if any of them violates a rule of
@@ -103,7 +103,8 @@ func (s searchConfig) checkAndReport(t *testing.T, handles []driver.Driver) {
 	}
 }
 
-// checkHistories checks s.count histories. It stops early once s.maxFailures of them break a rule or time out.
+// checkHistories checks s.count histories. It stops early once s.maxFailures of them break a rule
+// or time out.
 func (s searchConfig) checkHistories(t testing.TB, handles []driver.Driver) *searchStats {
 	t.Helper()
 	run := newKeyPrefix()
@@ -132,7 +133,8 @@ func (s searchConfig) checkHistories(t testing.TB, handles []driver.Driver) *sea
 	return n
 }
 
-// newKeyPrefix returns a random key prefix, so that several tests can use the same store without sharing keys.
+// newKeyPrefix returns a random key prefix, so that several tests can use the same store without
+// sharing keys.
 func newKeyPrefix() string { return strconv.FormatUint(rand.Uint64(), 36) }
 
 func (n *searchStats) hasEnoughFailures(enough int) bool {

@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// claim returns the possible states after a claim. There can be several, because the lease may or may not have
-// expired.
+// claim returns the possible states after a claim. There can be several, because the lease may or
+// may not have expired.
 func (m model) claim(s recordState, c call, result callResult) []recordState {
 	switch {
 	case s.status == 0:
@@ -84,8 +84,8 @@ func (m model) claimAfterLease(s recordState, c call, result callResult) []recor
 	return m.claimFreeKey(s, c, result, true)
 }
 
-// claimFreeKey handles a claim on a key that was released or whose lease expired. A claim with a different
-// fingerprint is refused.
+// claimFreeKey handles a claim on a key that was released or whose lease expired. A claim with a
+// different fingerprint is refused.
 func (m model) claimFreeKey(s recordState, c call, result callResult, tookOver bool) []recordState {
 	switch {
 	case driver.SameFingerprint([]byte(s.fingerprint), []byte(c.fingerprint)):
@@ -97,7 +97,8 @@ func (m model) claimFreeKey(s recordState, c call, result callResult, tookOver b
 	return nil
 }
 
-// grant returns the state after a claim that the driver has to grant, or nil if the result isn't a valid grant.
+// grant returns the state after a claim that the driver has to grant, or nil if the result isn't a
+// valid grant.
 func (m model) grant(s recordState, c call, result callResult, tookOver bool) []recordState {
 	end := s.backendLeaseEnd
 	s.earliestLeaseEnd, s.latestLeaseEnd = m.leaseEndBounds(c)
@@ -128,8 +129,8 @@ func (m model) grant(s recordState, c call, result callResult, tookOver bool) []
 	return singleStateIf(after, ok)
 }
 
-// leaseEndMicros returns when the lease ends by the backend's clock, in µs, or 0 if the driver doesn't report
-// its time.
+// leaseEndMicros returns when the lease ends by the backend's clock, in µs, or 0 if the driver
+// doesn't report its time.
 func leaseEndMicros(r driver.ClaimResult) int64 {
 	if r.DecidedAt.IsZero() {
 		return 0

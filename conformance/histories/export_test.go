@@ -9,8 +9,9 @@ import (
 // maxRounds ends the search for an event that a faulty driver never produces.
 const maxRounds = 100
 
-// CheckUntil checks rounds of concurrent histories on one handle until happened returns true or a history fails. If the
-// event never happens, the test fails. The -histories.count and -histories.seed flags don't apply.
+// CheckUntil checks rounds of concurrent histories on one handle until happened returns true or a
+// history fails. If the event never happens, the test fails. The -histories.count and
+// -histories.seed flags don't apply.
 func CheckUntil(t *testing.T, handle driver.Driver, event string, happened func() bool) {
 	t.Helper()
 

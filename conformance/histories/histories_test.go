@@ -51,8 +51,8 @@ func TestMariaDB(t *testing.T) {
 	checkSQL(t, testenv.MariaDB, "mysql", "mysql")
 }
 
-// checkSQL checks a database. first names the Go driver for the first handle; others names the Go driver for the
-// remaining handles. One of those sends its requests in batches.
+// checkSQL checks a database. first names the Go driver for the first handle; others names the Go
+// driver for the remaining handles. One of those sends its requests in batches.
 func checkSQL(t *testing.T, database testenv.Name, first, others string) {
 	t.Helper()
 	place := allstores.NewPlace(t, database)
@@ -79,7 +79,8 @@ func checkSQL(t *testing.T, database testenv.Name, first, others string) {
 		},
 	}, histories.Options{})
 
-	// Requests share a batch only if they happen to overlap. In a short run across three handles, often none do.
+	// Requests share a batch only if they happen to overlap. In a short run across three handles,
+	// often none do.
 	t.Run("in shared batches", func(t *testing.T) {
 		t.Parallel()
 		probe := batch.ProbeIn(forced.Context())

@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// clockReadTolerance is how much time may pass between two readings of the backend's clock within one call on a
-// busy machine.
+// clockReadTolerance is how much time may pass between two readings of the backend's clock within
+// one call on a busy machine.
 const clockReadTolerance = 5 * time.Millisecond
 
 // model implements the [driver.Driver] rules for a single key whose records don't expire.
@@ -15,8 +15,8 @@ type model struct {
 	precision time.Duration // the backend's clock precision
 }
 
-// newModel returns the model of a driver. It treats clocks that differ by up to MaxClockSkew as one clock whose precision
-// is coarser by that amount.
+// newModel returns the model of a driver. It treats clocks that differ by up to MaxClockSkew as one
+// clock whose precision is coarser by that amount.
 func newModel(caps driver.Capabilities) model {
 	return model{precision: caps.ClockPrecision + caps.MaxClockSkew}
 }
@@ -39,8 +39,8 @@ type recordState struct {
 	backendLeaseEnd                  int64         // when the lease ends by the backend's clock, in µs, or 0 if unknown
 }
 
-// step returns the states that the record could be in after a call with this result. There are none if the
-// rules don't allow the result, and there can be several if the call's effect is unknown.
+// step returns the states that the record could be in after a call with this result. There are none
+// if the rules don't allow the result, and there can be several if the call's effect is unknown.
 func (m model) step(s recordState, c call, result callResult) []recordState {
 	s.now = max(s.now, c.start)
 	if s.now > c.end {
@@ -100,8 +100,8 @@ func (m model) applyOwnerCall(s recordState, c call, result callResult) (recordS
 	return s, true
 }
 
-// leaseEndBounds returns the earliest and latest times at which the call's lease could end. The lease starts at
-// some moment during the call, possibly before other calls can see it.
+// leaseEndBounds returns the earliest and latest times at which the call's lease could end. The
+// lease starts at some moment during the call, possibly before other calls can see it.
 func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 	first = c.start + c.lease - 2*m.precision // the clock advances only in steps of m.precision
 	if c.end == unboundedTime {
@@ -113,8 +113,8 @@ func (m model) leaseEndBounds(c call) (first, last time.Duration) {
 // tolerance returns how far off a duration reported by the driver may be.
 func (m model) tolerance() time.Duration { return clockReadTolerance + 2*m.precision }
 
-// afterLeaseExpiry returns the state once the lease expires, and reports whether it could have expired before
-// the call ended.
+// afterLeaseExpiry returns the state once the lease expires, and reports whether it could have
+// expired before the call ended.
 func (s recordState) afterLeaseExpiry(c call) (recordState, bool) {
 	s.now = max(s.now, s.earliestLeaseEnd)
 	return s, s.now <= c.end
@@ -123,8 +123,8 @@ func (s recordState) afterLeaseExpiry(c call) (recordState, bool) {
 // leaseMayBeValid reports whether the lease could still have been valid when c started.
 func (s recordState) leaseMayBeValid(c call) bool { return c.start < s.latestLeaseEnd }
 
-// mergeClaimResult checks a claim's result against what's already known about the record, and returns false if
-// they disagree. The returned state includes any fields that the result revealed.
+// mergeClaimResult checks a claim's result against what's already known about the record, and
+// returns false if they disagree. The returned state includes any fields that the result revealed.
 func (s recordState) mergeClaimResult(r driver.ClaimResult) (recordState, bool) {
 	if r.Fence == 0 || r.Attempt != s.attempt || s.fence == 0 && r.Fence <= s.lastKnownFence {
 		return s, false

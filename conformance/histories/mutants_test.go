@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// mutant is a small driver that breaks one rule. Its functions are called before the methods with the same names, and
-// can change the stored record.
+// mutant is a small driver that breaks one rule. Its functions are called before the methods with
+// the same names, and can change the stored record.
 type mutant struct {
 	*tiny.Store
 
@@ -122,8 +122,8 @@ const within = 500
 // seed is the first seed, so that each run of the test makes the same histories.
 const seed = 1
 
-// find checks histories of the mutant in a bubble, so that the time for a lease does not depend on the speed of the
-// machine.
+// find checks histories of the mutant in a bubble, so that the time for a lease does not depend on
+// the speed of the machine.
 func (m mutant) find(t *testing.T, html string) (n *searchStats) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

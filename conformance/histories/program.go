@@ -20,11 +20,12 @@ const (
 	faultRate       = 0.08      // the share of calls with a fault
 )
 
-// injectedFaults lists the faults that are injected into calls. In addition, [client.makeCall] gives some calls a very
-// short timeout.
+// injectedFaults lists the faults that are injected into calls. In addition, [client.makeCall]
+// gives some calls a very short timeout.
 var injectedFaults = []faults.CallFault{{Before: true}, {After: true}, {After: true}, {Delay: 3 * time.Millisecond}}
 
-// fingerprints lists the fingerprints that claims choose from. One is repeated, so that claims often match.
+// fingerprints lists the fingerprints that claims choose from. One is repeated, so that claims
+// often match.
 var fingerprints = []string{"v1: a", "v1: a", "v1: a", "v1: b", "", "v2: a"}
 
 // history records the calls made for one key.
@@ -119,7 +120,8 @@ func (c *client) crash() {
 	c.previousToken, c.token, c.holdsKey, c.id = c.token, 0, false, c.newClientID()
 }
 
-// makeCall makes one call and uses the result to update whether the client believes it holds the key.
+// makeCall makes one call and uses the result to update whether the client believes it holds the
+// key.
 func (c *client) makeCall(ctx context.Context, m method, token byte) {
 	one := call{client: c.id, handleIndex: c.handleIndex, method: m, token: token}
 	switch m {
@@ -198,7 +200,8 @@ func (h *history) send(ctx context.Context, d driver.Driver, c call) (result cal
 	return result
 }
 
-// tokenNames supplies a one-letter name for each token. No program has more steps than there are letters.
+// tokenNames supplies a one-letter name for each token. No program has more steps than there are
+// letters.
 const tokenNames = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 func (h *history) newToken() byte {

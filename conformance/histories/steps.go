@@ -13,7 +13,8 @@ import (
 // maxTokens is the number of different tokens in checkSequential.
 const maxTokens = 4
 
-// checkSequential has a single client make random calls, and compares the driver with the model after each one.
+// checkSequential has a single client make random calls, and compares the driver with the model
+// after each one.
 func checkSequential(t *testing.T, handles []driver.Driver) {
 	t.Helper()
 	caps := handles[0].Capabilities()

@@ -70,8 +70,8 @@ func (s recordState) String() string {
 	return fmt.Sprintf("%v by %c, attempt %d, fence %d", s.status, s.token, s.attempt, s.fence)
 }
 
-// timeline formats the history for a failure report. It lists all calls by start time, followed by the longest
-// sequence of them that breaks no rule.
+// timeline formats the history for a failure report. It lists all calls by start time, followed by
+// the longest sequence of them that breaks no rule.
 func (h *history) timeline(o linearizabilityResult) string {
 	type line struct {
 		call

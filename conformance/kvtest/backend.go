@@ -13,8 +13,8 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// backendUnderTest is an empty backend to check a rule on. Its methods return an error if the backend fails or
-// breaks a rule.
+// backendUnderTest is an empty backend to check a rule on. Its methods return an error if the
+// backend fails or breaks a rule.
 type backendUnderTest struct {
 	ctx          context.Context
 	logf         func(format string, args ...any)
@@ -59,7 +59,8 @@ func (s *backendUnderTest) get(handle int, key string) (versionedValue, error) {
 	return versionedValue{value, revision}, nil
 }
 
-// expectValue checks that both handles see the value, and returns what they see. A nil value means that the key is missing.
+// expectValue checks that both handles see the value, and returns what they see. A nil value means
+// that the key is missing.
 func (s *backendUnderTest) expectValue(key string, want []byte, when string) (got versionedValue, err error) {
 	for handle := range s.handles {
 		if got, err = s.get(handle, key); err != nil {
@@ -176,7 +177,8 @@ func runConcurrently(n int, f func(i int) error) error {
 	return nil
 }
 
-// scanAll returns all of a folder's keys that sort after the given one, paging through them as the driver does.
+// scanAll returns all of a folder's keys that sort after the given one, paging through them as the
+// driver does.
 func scanAll(ctx context.Context, b idemkv.Backend, folder, after string, limit int) (all []string, err error) {
 	for {
 		keys, err := b.Scan(ctx, folder, after, limit)

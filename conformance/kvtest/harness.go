@@ -14,8 +14,8 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 )
 
-// clockSkew is the difference between two handles' clocks. It's short so that leases still expire in tests that
-// run in real time.
+// clockSkew is the difference between two handles' clocks. It's short so that leases still expire
+// in tests that run in real time.
 const clockSkew = 5 * time.Millisecond
 
 // Harness returns the harness that [Run] uses to test the driver, which you can pass to
@@ -82,7 +82,8 @@ func (h *harness) advance(t testing.TB, d time.Duration) {
 	h.storeFor(t, t).clockOffset.Add(int64(d))
 }
 
-// contains reports whether any record's value contains the text. It reads the backend directly, bypassing the driver.
+// contains reports whether any record's value contains the text. It reads the backend directly,
+// bypassing the driver.
 func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	t.Helper()
 	b := h.storeFor(t, d).backend
@@ -102,7 +103,8 @@ func (h *harness) contains(t testing.TB, d driver.Driver, text []byte) bool {
 	return false
 }
 
-// closableBackend keeps the driver's background sweep of expired records from using a backend after its test ends.
+// closableBackend keeps the driver's background sweep of expired records from using a backend after
+// its test ends.
 type closableBackend struct {
 	backend idemkv.Backend
 

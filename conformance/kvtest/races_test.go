@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )
 
-// conflicting is a store that refuses a write while another one to the same key is in progress, even if that one fails in the end.
-// Its methods return false then, as racePuts tells them to.
+// conflicting is a store that refuses a write while another one to the same key is in progress,
+// even if that one fails in the end. Its methods return false then, as racePuts tells them to.
 type conflicting struct {
 	kvmem.Backend
 

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )
 
-// lateReplica is a client whose reads go to a replica that has nothing, once the replica has joined.
+// lateReplica is a client whose reads go to a replica that has nothing, once the replica has
+// joined.
 type lateReplica struct {
 	idemkv.Backend
 	joinsAt time.Time

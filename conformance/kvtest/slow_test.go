@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// slow is a correct backend whose writes take time. Like some servers for S3, it makes the loser of a race wait longer.
+// slow is a correct backend whose writes take time. Like some servers for S3, it makes the loser of
+// a race wait longer.
 type slow struct {
 	*kvmem.Backend
 

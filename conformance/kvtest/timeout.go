@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// requestTimeout limits how long one request may take. A rule's test has no overall limit, because a slow
-// backend can still be correct.
+// requestTimeout limits how long one request may take. A rule's test has no overall limit, because
+// a slow backend can still be correct.
 const requestTimeout = 5 * time.Minute
 
 // errRequestTimeout replaces whatever a backend returns after requestTimeout passes.
@@ -29,8 +29,8 @@ func isTimeout(err error) bool {
 // timeLimitedBackend applies requestTimeout to each request.
 type timeLimitedBackend struct{ backend idemkv.Backend }
 
-// withRequestTimeout returns the context for one request. Pass the request's error to end, which returns the
-// error to report.
+// withRequestTimeout returns the context for one request. Pass the request's error to end, which
+// returns the error to report.
 func withRequestTimeout(ctx context.Context) (_ context.Context, end func(error) error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, errRequestTimeout)
 	return ctx, func(err error) error {

@@ -10,13 +10,15 @@ import (
 	"github.com/aws/smithy-go/middleware"
 )
 
-// attemptWatcher is SDK middleware that sees every attempt of a write. The SDK returns only the last attempt's error, so
-// "throttled" or "the condition failed" alone doesn't prove that nothing was written.
+// attemptWatcher is SDK middleware that sees every attempt of a write. The SDK returns only the
+// last attempt's error, so "throttled" or "the condition failed" alone doesn't prove that nothing
+// was written.
 type attemptWatcher struct {
 	ambiguous bool // an attempt failed, but may have been applied or may still be
 }
 
-// watch is an option for one call of the client. The end of the finalize step is inside the SDK's retry loop.
+// watch is an option for one call of the client. The end of the finalize step is inside the SDK's
+// retry loop.
 func (w *attemptWatcher) watch(o *dynamodb.Options) {
 	o.APIOptions = append(slices.Clip(o.APIOptions), func(stack *middleware.Stack) error {
 		return stack.Finalize.Add(w, middleware.After)
@@ -37,9 +39,9 @@ func (w *attemptWatcher) HandleFinalize(
 	return out, metadata, err
 }
 
-// rejectionCodes are the errors, besides throttling and conflicts, that mean DynamoDB refused a write. A 400
-// status alone proves nothing, because it also accompanies a transaction that's still in progress, and a proxy
-// may send it too.
+// rejectionCodes are the errors, besides throttling and conflicts, that mean DynamoDB refused a
+// write. A 400 status alone proves nothing, because it also accompanies a transaction that's still
+// in progress, and a proxy may send it too.
 var rejectionCodes = []string{
 	"ConditionalCheckFailedException",
 	"TransactionCanceledException",

@@ -53,7 +53,8 @@ func (w attributeWriter) flag(name string, set bool) {
 	}
 }
 
-// attributeReader reads an item. It returns the zero value for a missing attribute, and remembers the first invalid one.
+// attributeReader reads an item. It returns the zero value for a missing attribute, and remembers
+// the first invalid one.
 type attributeReader struct {
 	attributes attributes
 	err        error

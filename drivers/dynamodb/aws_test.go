@@ -24,8 +24,8 @@ var (
 	indexLag = flag.Duration("aws.index-lag", time.Second, "how long TestOnAWS waits before it reads an index")
 )
 
-// TestOnAWS runs concurrent debits of one item and the conformance suite on the real service. No proxy serializes its requests, so
-// they can really conflict.
+// TestOnAWS runs concurrent debits of one item and the conformance suite on the real service. No
+// proxy serializes its requests, so they can really conflict.
 func TestOnAWS(t *testing.T) { //nolint:paralleltest // see TestConformance
 	if !*onAWS {
 		t.Skip("it needs an AWS account and the -aws flag")
@@ -66,7 +66,8 @@ func createTableOnAWS(tb testing.TB, client *dynamodb.Client) string {
 	return name
 }
 
-// delayIndexReads lets an index catch up, because the suite expects to find a record as soon as it's written.
+// delayIndexReads lets an index catch up, because the suite expects to find a record as soon as
+// it's written.
 func delayIndexReads(stack *middleware.Stack) error {
 	return stack.Initialize.Add(middleware.InitializeMiddlewareFunc("delayIndexReads", func(
 		ctx context.Context, in middleware.InitializeInput, next middleware.InitializeHandler,

@@ -11,9 +11,9 @@ const (
 	cachedItemOverhead = 1 << 10  // an estimate for everything but the payload
 )
 
-// itemCache holds recently seen items that have no outcome yet. It saves an owner from reading before each
-// write, and lets a waiting duplicate poll with reads. An entry may be stale, so it's only a guess for
-// [updateFromGuess].
+// itemCache holds recently seen items that have no outcome yet. It saves an owner from reading
+// before each write, and lets a waiting duplicate poll with reads. An entry may be stale, so it's
+// only a guess for [updateFromGuess].
 type itemCache struct {
 	mu    sync.Mutex
 	items map[driver.Key]*item // never modified
@@ -27,7 +27,8 @@ func (c *itemCache) get(key driver.Key) *item {
 	return c.items[key]
 }
 
-// observe updates the cache with an item's latest state. If the cache is full, it evicts arbitrary entries.
+// observe updates the cache with an item's latest state. If the cache is full, it evicts arbitrary
+// entries.
 func (c *itemCache) observe(it item) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Claim implements [driver.Driver]. It assumes that an unfamiliar key is new, and writes without reading. If the key has a
-// record, the rejected write returns it, so a replay also takes one request.
+// Claim implements [driver.Driver]. It assumes that an unfamiliar key is new, and writes without
+// reading. If the key has a record, the rejected write returns it, so a replay also takes one
+// request.
 func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
 	if err := cmp.Or(p.Validate(), checkPayloadSize(p.Input)); err != nil {
 		return driver.ClaimResult{}, err

@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The conformance cases on these times run in real time, and moto is often too slow for them to be conclusive.
+// The conformance cases on these times run in real time, and moto is often too slow for them to be
+// conclusive.
 func TestLeasesRetentionAndTombstonesEndExactlyOnTime(t *testing.T) {
 	t.Parallel()
 	type phase struct {

@@ -27,8 +27,8 @@ func TestCallsThatWriteOneItemDebitOnceAndNeverOverdraw(t *testing.T) {
 	checkContention(t, tab, 4)
 }
 
-// checkContention sends concurrent debits to one balance, which covers half of them. Two processes send each debit, and retry it
-// until it succeeds or is declined.
+// checkContention sends concurrent debits to one balance, which covers half of them. Two processes
+// send each debit, and retry it until it succeeds or is declined.
 func checkContention(t *testing.T, tab *table, debits int) {
 	t.Helper()
 	const maxCalls = 100

@@ -210,7 +210,8 @@ func TestFaultInAnyRequestOfALateCallAllowsNoRun(t *testing.T) {
 	store := tab.open(t)
 	for row, situation := range latecall.Situations {
 		for _, fault := range testenv.Sample([]dynamo.Fault{dynamo.FailBefore, dynamo.LoseReply}, row) {
-			// The fault lasts until the call returns, because the SDK would hide a single one by resending the request.
+			// The fault lasts until the call returns, because the SDK would hide a single one by
+			// resending the request.
 			situation.Check(t, store, func(n int, leave func()) func() bool {
 				var requests atomic.Int64
 				tab.proxy.Inject(func(dynamo.Request) dynamo.Fault {

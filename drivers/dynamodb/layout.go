@@ -19,14 +19,14 @@ import (
 //	[item]      recordID              "record"
 //	[stepLink]  recordID of the key   "step#" generation "#" recordID of the step
 //
-// It also has two sparse global indexes. They can lag behind the table, so their entries are only hints, and
-// the store makes a consistent read of an item before acting on it.
+// It also has two sparse global indexes. They can lag behind the table, so their entries are only
+// hints, and the store makes a consistent read of an item before acting on it.
 //
 //   - "due" lists the items that need attention at a certain time; see [queue].
 //   - "unknown" lists the records whose outcome is unknown, or will be if their lease expires.
 //
-// Every write drops any attributes that it doesn't know about, so a new attribute that must survive needs a new
-// layout version.
+// Every write drops any attributes that it doesn't know about, so a new attribute that must survive
+// needs a new layout version.
 const layoutVersion = 1
 
 const (
@@ -51,7 +51,8 @@ const (
 	attrHeldUntil    = "held_until"
 )
 
-// recordID is the first 24 bytes of a key's SHA-256 hash, in hexadecimal. Each record has its own partition key.
+// recordID is the first 24 bytes of a key's SHA-256 hash, in hexadecimal. Each record has its own
+// partition key.
 type recordID string
 
 func recordIDOf(k driver.Key) recordID {
@@ -81,14 +82,14 @@ func stepLinkPrefixOf(generation int64) string {
 	return fmt.Sprintf("%s%d#", stepLinkPrefix, generation)
 }
 
-// revision identifies one write of an item. It's random, so it doesn't repeat even after a deletion. A missing item has the
-// empty revision.
+// revision identifies one write of an item. It's random, so it doesn't repeat even after a
+// deletion. A missing item has the empty revision.
 type revision string
 
 func newRevision() revision { return revision(rand.Text()) }
 
-// queue is a section of the due index, ordered by time. It's spread over several partition keys, because
-// DynamoDB limits each one's write rate. Reading a queue takes one request per shard.
+// queue is a section of the due index, ordered by time. It's spread over several partition keys,
+// because DynamoDB limits each one's write rate. Reading a queue takes one request per shard.
 type queue struct {
 	name   string
 	shards uint32
@@ -99,7 +100,8 @@ var (
 	stepQueue  = queue{name: "steps", shards: 8} // links to steps that have no TTL yet
 )
 
-// resumeQueue returns the queue for a scope's jobs and resumable calls. It has fewer shards because Resume polls it.
+// resumeQueue returns the queue for a scope's jobs and resumable calls. It has fewer shards because
+// Resume polls it.
 func resumeQueue(scope string) queue {
 	hash := sha256.Sum256([]byte(scope))
 	return queue{name: "resume#" + hex.EncodeToString(hash[:12]), shards: 4}
@@ -115,7 +117,8 @@ func (q queue) entryFor(id recordID, at record.Time) attributes {
 	return attributes{attrDueKey: stringValue(q.shardKey(shard)), attrDueAt: numberValue(at)}
 }
 
-// ttlFor returns the attributes that let DynamoDB delete an item once every process's clock is past the given time.
+// ttlFor returns the attributes that let DynamoDB delete an item once every process's clock is past
+// the given time.
 func (s *Store) ttlFor(at record.Time) attributes {
 	at = at.Add(epoch.Span(s.skew))
 	if at == record.Never {

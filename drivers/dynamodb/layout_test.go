@@ -19,8 +19,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/dynamo"
 )
 
-// layoutFixture has the items of writeEveryKindOfItem. Users' tables contain such items, so never edit it. A new layout gets a
-// new number and another file.
+// layoutFixture has the items of writeEveryKindOfItem. Users' tables contain such items, so never
+// edit it. A new layout gets a new number and another file.
 const layoutFixture = "testdata/layout1.json"
 
 func fixtureClaim(p driver.ClaimParams) driver.ClaimParams {

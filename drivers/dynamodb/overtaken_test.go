@@ -16,7 +16,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/dynamo"
 )
 
-// reportOnlyLastReason hides the record's failed condition, because AWS doesn't promise to report every item that would fail.
+// reportOnlyLastReason hides the record's failed condition, because AWS doesn't promise to report
+// every item that would fail.
 func reportOnlyLastReason(_, output any, err error) (any, error) {
 	var canceled *types.TransactionCanceledException
 	if errors.As(err, &canceled) {

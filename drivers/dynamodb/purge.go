@@ -8,12 +8,14 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// stepReviewInterval is how often Purge checks a step that outlived its retention and is still needed.
+// stepReviewInterval is how often Purge checks a step that outlived its retention and is still
+// needed.
 const stepReviewInterval = 24 * time.Hour
 
-// Purge implements [driver.Purger]. It does the two things that DynamoDB's TTL can't do alone: it erases the expired outcomes of
-// records with a tombstone, and it lets the steps of abandoned calls expire. Purged counts those steps, which DynamoDB then
-// deletes. Purge queries an index and never scans the table.
+// Purge implements [driver.Purger]. It does the two things that DynamoDB's TTL can't do alone: it
+// erases the expired outcomes of records with a tombstone, and it lets the steps of abandoned calls
+// expire. Purged counts those steps, which DynamoDB then deletes. Purge queries an index and never
+// scans the table.
 func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.PurgeResult, err error) {
 	if err := checkLimit(p.Limit); err != nil {
 		return res, err
@@ -52,7 +54,8 @@ func (s *Store) eraseOutcome(ctx context.Context, entry queueEntry) (bool, error
 	return erased, err
 }
 
-// reviewStep unpins a step whose key can't run again. Otherwise, it schedules the next review and returns false.
+// reviewStep unpins a step whose key can't run again. Otherwise, it schedules the next review and
+// returns false.
 func (s *Store) reviewStep(ctx context.Context, entry queueEntry) (bool, error) {
 	stored, err := s.get(ctx, entry.key)
 	if err != nil {

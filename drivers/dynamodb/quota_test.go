@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/dynamo"
 )
 
-// During a long outage, the SDK exhausts its retry quota, stops retrying, and returns a different kind of error.
+// During a long outage, the SDK exhausts its retry quota, stops retrying, and returns a different
+// kind of error.
 func TestExhaustedRetryQuotaDoesNotHideWhatAWriteMayHaveDone(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -10,14 +10,15 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// A run that lost its hold can fail because of the duplicate that overtook it, for example on a balance that
-// the duplicate already debited. Its error would then deny an effect that happened. The function's reads aren't
-// isolated, and DynamoDB doesn't promise to report every failed condition in a commit, so a run's own error
-// counts only if the rollback finds its holds intact.
+// A run that lost its hold can fail because of the duplicate that overtook it, for example on a
+// balance that the duplicate already debited. Its error would then deny an effect that happened.
+// The function's reads aren't isolated, and DynamoDB doesn't promise to report every failed
+// condition in a commit, so a run's own error counts only if the rollback finds its holds intact.
 
 var errOvertaken = errors.New("another call changed the record during this transaction")
 
-// confirmFailure rolls back a transaction that failed. It returns [driver.ErrConflict] if a duplicate may have caused the failure.
+// confirmFailure rolls back a transaction that failed. It returns [driver.ErrConflict] if a
+// duplicate may have caused the failure.
 func (tx *transaction) confirmFailure(ctx context.Context, failure error) error {
 	conflict := tx.dropHolds(ctx, nil)
 
@@ -29,8 +30,9 @@ func (tx *transaction) confirmFailure(ctx context.Context, failure error) error 
 	return conflict
 }
 
-// dropHolds frees every held item that isn't in keep, even if ctx is done. It returns [driver.ErrConflict]
-// unless all of those holds were intact. Any hold that it can't drop expires on its own.
+// dropHolds frees every held item that isn't in keep, even if ctx is done. It returns
+// [driver.ErrConflict] unless all of those holds were intact. Any hold that it can't drop expires
+// on its own.
 func (tx *transaction) dropHolds(ctx context.Context, keep map[address]*item) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), tx.store.txRequestTimeout)
 	defer cancel()
@@ -56,8 +58,9 @@ func (tx *transaction) takeHeldItems(keep map[address]*item) (taken []heldItem) 
 	return taken
 }
 
-// drop gives the item a new revision, which stops a hold or a commit that is still on its way. It doesn't delete an item without
-// a record, because a delayed request could then create the hold again.
+// drop gives the item a new revision, which stops a hold or a commit that is still on its way. It
+// doesn't delete an item without a record, because a delayed request could then create the hold
+// again.
 func (h heldItem) drop(ctx context.Context) error {
 	_, _, err := updateFromGuess(ctx, h.store, h.item.key, h.item, func(it *item, _ record.Clock) (plan[struct{}], error) {
 		if it.revision != h.item.revision && it.revision != h.replaces {

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// stepLink is an item that points from a key to one of its step records. It's in the key's partition, so a
-// consistent query finds all of the key's steps.
+// stepLink is an item that points from a key to one of its step records. It's in the key's
+// partition, so a consistent query finds all of the key's steps.
 type stepLink struct {
 	parent     recordID
 	generation int64
@@ -26,7 +26,8 @@ func (l *stepLink) primaryKey() primaryKey {
 	return primaryKey{l.parent, stepLinkPrefixOf(l.generation) + string(l.step)}
 }
 
-// encode returns the link's item with a new revision. lifetime is either its entry in [stepQueue] or its TTL.
+// encode returns the link's item with a new revision. lifetime is either its entry in [stepQueue]
+// or its TTL.
 func (l *stepLink) encode(lifetime attributes) attributes {
 	w := newAttributeWriter(l.primaryKey(), newRevision())
 	w["step"] = stringValue(l.step)
@@ -74,8 +75,8 @@ func (s *Store) readStepLinks(ctx context.Context, parent recordID, prefix strin
 	return links, nil
 }
 
-// setLinkLifetime rewrites a link with a new lifetime, unless it changed since it was read. It reports whether
-// it wrote the link.
+// setLinkLifetime rewrites a link with a new lifetime, unless it changed since it was read. It
+// reports whether it wrote the link.
 func (s *Store) setLinkLifetime(ctx context.Context, link stepLink, lifetime attributes) (bool, error) {
 	res, err := s.put(ctx, link.encode(lifetime), hasRevision(link.revision))
 	return res.applied, err

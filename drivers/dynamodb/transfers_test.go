@@ -85,8 +85,9 @@ func (b bank) transfer(ctx context.Context, payee string) (string, error) {
 	}, idem.On(b.payments))
 }
 
-// killAtRequest runs a transfer in a child process, and kills it with SIGKILL when it sends its nth request. If deliver is true,
-// that request still reaches the table, at about the time that killAtRequest returns.
+// killAtRequest runs a transfer in a child process, and kills it with SIGKILL when it sends its nth
+// request. If deliver is true, that request still reaches the table, at about the time that
+// killAtRequest returns.
 func killAtRequest(t *testing.T, task transferTask, n int32, deliver bool) {
 	t.Helper()
 	proxy := dynamo.NewProxy(t)
@@ -124,8 +125,8 @@ func killAtRequest(t *testing.T, task transferTask, n int32, deliver bool) {
 	}
 }
 
-// Each transfer begins in a process that is killed. Three duplicates then retry it, with a fault in the first attempt of every
-// commit, and in one in four other requests.
+// Each transfer begins in a process that is killed. Three duplicates then retry it, with a fault in
+// the first attempt of every commit, and in one in four other requests.
 func TestTransfersHappenOnceAndNeverOverdraw(t *testing.T) {
 	t.Parallel()
 	const (
@@ -147,7 +148,8 @@ func TestTransfersHappenOnceAndNeverOverdraw(t *testing.T) {
 		testenv.Must(t, err)
 	}
 
-	// Moving the clock ends the holds of dead processes, and also lets duplicates overtake runs that are still alive.
+	// Moving the clock ends the holds of dead processes, and also lets duplicates overtake runs
+	// that are still alive.
 	retryUntilFinal := func(b bank, payee string) string {
 		for attempt := 1; ; attempt++ {
 			receipt, err := b.transfer(ctx, payee)

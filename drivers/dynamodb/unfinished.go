@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Unfinished implements [driver.Resumer]. It queries an index, so a key may appear a moment late. The work depends on p.Limit
-// and not on the backlog, except that p.Count reads the index entry of every unfinished key in the scope.
+// Unfinished implements [driver.Resumer]. It queries an index, so a key may appear a moment late.
+// The work depends on p.Limit and not on the backlog, except that p.Count reads the index entry of
+// every unfinished key in the scope.
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res driver.UnfinishedResult, err error) {
 	if err := checkLimit(p.Limit); err != nil {
 		return res, err
@@ -45,7 +46,8 @@ func (s *Store) readUnfinished(ctx context.Context, entry queueEntry, now record
 	return it.ShowUnfinished(it.key, c), true, nil
 }
 
-// dequeueExpired takes an expired record out of its queue. Otherwise, every poll would read it until DynamoDB deletes it.
+// dequeueExpired takes an expired record out of its queue. Otherwise, every poll would read it
+// until DynamoDB deletes it.
 func dequeueExpired(it *item, c record.Clock) (p plan[struct{}], _ error) {
 	if it.ResumeAt != 0 && !it.Pending(c) && !it.hold.lasts(c) {
 		p.next = it.withRecord(it.Record)

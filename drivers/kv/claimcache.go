@@ -6,12 +6,12 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// maxCachedClaims bounds the memory used by claims that this process never finishes, for example because it
-// lost them.
+// maxCachedClaims bounds the memory used by claims that this process never finishes, for example
+// because it lost them.
 const maxCachedClaims = 4096
 
-// claimCache remembers the claimed records that this process wrote, so that their owners don't have to read
-// them back.
+// claimCache remembers the claimed records that this process wrote, so that their owners don't have
+// to read them back.
 type claimCache struct {
 	mu      sync.Mutex
 	records map[recordID]snapshot

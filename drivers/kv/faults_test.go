@@ -25,7 +25,8 @@ func inBubbleForEachKind(t *testing.T, test func(t *testing.T, b *kvmem.Backend)
 	})
 }
 
-// everyKindOfWrite makes the driver write in all the ways that it has. It ignores errors, as the store may have failed.
+// everyKindOfWrite makes the driver write in all the ways that it has. It ignores errors, as the
+// store may have failed.
 func everyKindOfWrite(t *testing.T, s *Store) {
 	t.Helper()
 	ctx := t.Context()

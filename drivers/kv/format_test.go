@@ -20,10 +20,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )
 
-// fixtureTime is when the values in testdata were written. Those files are never edited: a new version gets a new one.
+// fixtureTime is when the values in testdata were written. Those files are never edited: a new
+// version gets a new one.
 var fixtureTime = time.Date(2026, time.December, 25, 12, 0, 0, 0, time.UTC)
 
-// loadFixture returns a backend with the keys and values of version 1, and a store whose clock is the given time later.
+// loadFixture returns a backend with the keys and values of version 1, and a store whose clock is
+// the given time later.
 func loadFixture(t testing.TB, later time.Duration) (*kvmem.Backend, *Store) {
 	t.Helper()
 	text, err := os.ReadFile("testdata/version1.txt")

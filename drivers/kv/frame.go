@@ -43,7 +43,8 @@ func (w *frameWriter) finish() []byte {
 	return binary.BigEndian.AppendUint32(w.value, crc32.Checksum(w.value, castagnoli))
 }
 
-// frameReader reads a value's fields. Once a field fails to parse, [frameReader.isAtEnd] always returns false.
+// frameReader reads a value's fields. Once a field fails to parse, [frameReader.isAtEnd] always
+// returns false.
 type frameReader struct {
 	kind   byte
 	nonce  nonce
@@ -51,7 +52,8 @@ type frameReader struct {
 	failed bool
 }
 
-// newFrameReader verifies a value's checksum, version, and header, and returns a reader for its fields.
+// newFrameReader verifies a value's checksum, version, and header, and returns a reader for its
+// fields.
 func newFrameReader(value []byte) (*frameReader, error) {
 	end := len(value) - checksumSize
 	switch {

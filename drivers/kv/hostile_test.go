@@ -23,9 +23,10 @@ import (
 
 var hostileRuns = flag.Int("hostile", 0, "how many runs with a hostile store to make for each kind of store; 0: a few")
 
-// Several processes use a few keys. A scheduler decides which request reaches the store next, and what goes wrong with it:
-// it is lost, loses its reply, arrives twice, arrives days later, or its process is paused or dies. The rules are checked
-// after each write. The seed fixes the scheduler's choices, but not the random names of entries.
+// Several processes use a few keys. A scheduler decides which request reaches the store next, and
+// what goes wrong with it: it is lost, loses its reply, arrives twice, arrives days later, or its
+// process is paused or dies. The rules are checked after each write. The seed fixes the scheduler's
+// choices, but not the random names of entries.
 func TestHostileStoreLosesAndOverwritesNothing(t *testing.T) {
 	t.Parallel()
 	eachKind(t, func(t *testing.T, kind kvmem.Kind) {
@@ -175,8 +176,9 @@ func (w *world) call(s *Store, p driver.ClaimParams, random *rand.Rand) {
 	_, _ = s.Complete(ctx, done)
 }
 
-// claim reports whether the claim was granted, and checks that its fence is higher than all that were granted before it began.
-// Like the engine, it repeats a claim without an answer only for a short time.
+// claim reports whether the claim was granted, and checks that its fence is higher than all that
+// were granted before it began. Like the engine, it repeats a claim without an answer only for a
+// short time.
 func (w *world) claim(s *Store, p driver.ClaimParams) (driver.ClaimResult, bool) {
 	began := time.Now()
 	res, err := s.Claim(context.Background(), p)
@@ -198,7 +200,8 @@ func (w *world) claim(s *Store, p driver.ClaimParams) (driver.ClaimResult, bool)
 	return res, true
 }
 
-// play schedules the requests. At the end all processes die, and the writes that are still on their way arrive.
+// play schedules the requests. At the end all processes die, and the writes that are still on their
+// way arrive.
 func (w *world) play() {
 	var running sync.WaitGroup
 	for number := range processes {
@@ -329,7 +332,8 @@ func (w *world) checkStepIsNotNeeded(r *pending, before, after []byte) {
 	}
 }
 
-// recover checks that a new process finds all unfinished keys, and that nothing is left once they are finished and have expired.
+// recover checks that a new process finds all unfinished keys, and that nothing is left once they
+// are finished and have expired.
 func (w *world) recover() {
 	finishAndPurge(w.t, w.data, w.late)
 }
@@ -348,7 +352,8 @@ func recordsOf(t *testing.T, b *kvmem.Backend) map[recordID]storedRecord {
 	return records
 }
 
-// checkEntries checks the invariant of the indexes for all records, except those that were created late.
+// checkEntries checks the invariant of the indexes for all records, except those that were created
+// late.
 func checkEntries(t *testing.T, b *kvmem.Backend, late map[string]bool) {
 	t.Helper()
 	for id, r := range recordsOf(t, b) {

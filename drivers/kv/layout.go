@@ -11,17 +11,17 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// These are the keys that the driver writes to a backend. They never change, so that a newer driver finds every
-// record, and an older one finds the records that it must not touch.
+// These are the keys that the driver writes to a backend. They never change, so that a newer driver
+// finds every record, and an older one finds the records that it must not touch.
 //
 //	r/ SCOPE HASH                   a record; SCOPE HASH is its ID
 //	e/ TIME RANDOM                  an entry of the expiry index
 //	u/ SCOPE TIME RANDOM            an entry of the index of unfinished keys
 //	s/ HASH GENERATION ID           a link from a record to the record of one of its finished steps
 //
-// All parts are fixed-length hexadecimal, so keys sort by them. HASH is 24 bytes of the application key's
-// SHA-256, and SCOPE is 8 bytes of its scope's SHA-256. Hashing keeps every key short and safe for any store.
-// The original key is stored in the record.
+// All parts are fixed-length hexadecimal, so keys sort by them. HASH is 24 bytes of the application
+// key's SHA-256, and SCOPE is 8 bytes of its scope's SHA-256. Hashing keeps every key short and
+// safe for any store. The original key is stored in the record.
 const (
 	recordFolder     = "r/"
 	expiryFolder     = "e/"
@@ -59,17 +59,19 @@ func (id recordID) unfinishedEntryPrefix() string {
 	return unfinishedFolder + string(id[:hexNumberLength])
 }
 
-// stepLinkPrefix returns the key prefix, within stepLinkFolder, of the links from this record to its steps.
+// stepLinkPrefix returns the key prefix, within stepLinkFolder, of the links from this record to
+// its steps.
 func (id recordID) stepLinkPrefix() string { return string(id[hexNumberLength:]) }
 
-// newEntryKey returns a key that was never used before, for an index entry that is due at the given time.
+// newEntryKey returns a key that was never used before, for an index entry that is due at the given
+// time.
 func newEntryKey(prefix string, due record.Time) string {
 	random := newNonce()
 	return prefix + fixedWidthHex(int64(due)) + hex.EncodeToString(random[:hexNumberLength/2])
 }
 
-// entryDueTime extracts the due time from an index entry's key. It returns [record.Never] if the key isn't an
-// entry's.
+// entryDueTime extracts the due time from an index entry's key. It returns [record.Never] if the
+// key isn't an entry's.
 func entryDueTime(entryKey string) record.Time {
 	if len(entryKey) < 2*hexNumberLength {
 		return record.Never
@@ -93,8 +95,8 @@ func stepLinkKey(step recordID, of stepLink) string {
 	return stepLinkFolder + of.parent.stepLinkPrefix() + fixedWidthHex(of.generation) + string(step)
 }
 
-// parseStepLinkKey extracts the step's record ID and the generation from a link's key. It returns false if the
-// key isn't a link's.
+// parseStepLinkKey extracts the step's record ID and the generation from a link's key. It returns
+// false if the key isn't a link's.
 func parseStepLinkKey(key string) (step recordID, generation int64, ok bool) {
 	if len(key) < hexNumberLength+idLength {
 		return "", 0, false

@@ -29,8 +29,8 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (res driver.Pur
 	return res, nil
 }
 
-// purgeByExpiryEntry handles a due entry in the expiry index. It deletes the record, erases its outcome, or
-// gives it a later entry.
+// purgeByExpiryEntry handles a due entry in the expiry index. It deletes the record, erases its
+// outcome, or gives it a later entry.
 func (s *Store) purgeByExpiryEntry(ctx context.Context, entryKey string) (res driver.PurgeResult, err error) {
 	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {
@@ -57,8 +57,8 @@ func (s *Store) purgeByExpiryEntry(ctx context.Context, entryKey string) (res dr
 	return res, err
 }
 
-// purgeIfExpired deletes a record that's no longer needed, unless it changed since it was read. For a step, it
-// deletes the link first, because the link couldn't be found without the record.
+// purgeIfExpired deletes a record that's no longer needed, unless it changed since it was read. For
+// a step, it deletes the link first, because the link couldn't be found without the record.
 func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, err error) {
 	unpinned := r.Record
 	unpinned.Pinned = false
@@ -77,8 +77,8 @@ func (s *Store) purgeIfExpired(ctx context.Context, r *snapshot) (purged bool, e
 	return s.deleteRecord(ctx, r)
 }
 
-// deleteRecord deletes a record, unless it changed since it was read. If the backend reuses revisions, it
-// writes a deletion marker instead.
+// deleteRecord deletes a record, unless it changed since it was read. If the backend reuses
+// revisions, it writes a deletion marker instead.
 func (s *Store) deleteRecord(ctx context.Context, r *snapshot) (removed bool, err error) {
 	kind, err := s.revisionKind(ctx)
 	if err != nil {

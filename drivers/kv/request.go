@@ -17,11 +17,12 @@ const (
 	maxConcurrentVisits = 16  // how many records a search or a purge handles at the same time
 )
 
-// timeLimitedBackend wraps the user's Backend, giving each request a time limit and adding context to its error.
+// timeLimitedBackend wraps the user's Backend, giving each request a time limit and adding context
+// to its error.
 type timeLimitedBackend struct{ backend Backend }
 
-// callWithTimeout calls send unless ctx is already done. It makes sure that the error wraps ctx's error, which
-// not every client does.
+// callWithTimeout calls send unless ctx is already done. It makes sure that the error wraps ctx's
+// error, which not every client does.
 func callWithTimeout(ctx context.Context, method string, send func(context.Context) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -73,8 +74,8 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 		if err != nil {
 			return err
 		}
-		// Some clients end a listing without an error when its context is done. The missing keys would
-		// then look like the end of the folder.
+		// Some clients end a listing without an error when its context is done. The missing keys
+		// would then look like the end of the folder.
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -92,7 +93,8 @@ func (b timeLimitedBackend) scanPage(ctx context.Context, folder, after string, 
 	return slices.Compact(keys), err
 }
 
-// keyRange selects the keys in a folder that sort between after and before. Both bounds are exclusive.
+// keyRange selects the keys in a folder that sort between after and before. Both bounds are
+// exclusive.
 type keyRange struct{ folder, after, before string }
 
 // keyUpperBound sorts after every character that a key can contain.
@@ -125,8 +127,9 @@ func (b timeLimitedBackend) scanRange(ctx context.Context, r keyRange) iter.Seq2
 	}
 }
 
-// visitRange calls visit for each key in a range, several at a time, and passes the results to use in key
-// order. Before each batch, it calls wanted to find out how many more results are needed, and stops at 0.
+// visitRange calls visit for each key in a range, several at a time, and passes the results to use
+// in key order. Before each batch, it calls wanted to find out how many more results are needed,
+// and stops at 0.
 func visitRange[T any](
 	ctx context.Context, b timeLimitedBackend, r keyRange,
 	wanted func() int, visit func(context.Context, string) (T, error), use func(key string, result T),
@@ -157,7 +160,8 @@ func visitRange[T any](
 // wantAllResults is the wanted function that makes [visitRange] visit every key.
 func wantAllResults() int { return maxConcurrentVisits }
 
-// visitConcurrently calls visit for all keys at the same time. It returns their results, or the first error.
+// visitConcurrently calls visit for all keys at the same time. It returns their results, or the
+// first error.
 func visitConcurrently[T any](ctx context.Context, keys []string, visit func(context.Context, string) (T, error)) ([]T, error) {
 	groups := make([][]int, len(keys))
 	for i := range groups {

@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )
 
-// interruptedBackend imitates a client that ends a listing without an error when its context is done.
+// interruptedBackend imitates a client that ends a listing without an error when its context is
+// done.
 type interruptedBackend struct {
 	kvmem.Backend
 

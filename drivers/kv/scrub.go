@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// scrubNextKeys repairs or deletes data that no index entry points to, which a crash or a very late write can
-// leave behind. It checks the next few keys in each folder except the expiry index, so repeated calls
-// eventually cover every key. No call's result depends on these repairs.
+// scrubNextKeys repairs or deletes data that no index entry points to, which a crash or a very late
+// write can leave behind. It checks the next few keys in each folder except the expiry index, so
+// repeated calls eventually cover every key. No call's result depends on these repairs.
 func (s *Store) scrubNextKeys(ctx context.Context) error {
 	for _, round := range []struct {
 		folder string
@@ -33,8 +33,8 @@ func (s *Store) scrubNextKeys(ctx context.Context) error {
 	return nil
 }
 
-// nextKeysToScrub returns up to n of a folder's keys, continuing where the previous call left off and wrapping
-// around at the end. Each process starts at a random key.
+// nextKeysToScrub returns up to n of a folder's keys, continuing where the previous call left off
+// and wrapping around at the end. Each process starts at a random key.
 func (s *Store) nextKeysToScrub(ctx context.Context, folder string, n int) ([]string, error) {
 	w := &s.sweeper
 	w.mu.Lock()
@@ -60,8 +60,8 @@ func (s *Store) nextKeysToScrub(ctx context.Context, folder string, n int) ([]st
 	return keys, nil
 }
 
-// scrubUnfinishedEntry cleans up an entry in the unfinished index if it's due and stale. [Store.Unfinished]
-// does the same sooner, but only for the scopes that the application resumes.
+// scrubUnfinishedEntry cleans up an entry in the unfinished index if it's due and stale.
+// [Store.Unfinished] does the same sooner, but only for the scopes that the application resumes.
 func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	if !s.now().Reached(entryDueTime(key)) {
 		return nil
@@ -70,7 +70,8 @@ func (s *Store) scrubUnfinishedEntry(ctx context.Context, key string) error {
 	return err
 }
 
-// restoreIndexEntries rewrites a record whose index entries may be missing, since the write gives it new ones.
+// restoreIndexEntries rewrites a record whose index entries may be missing, since the write gives
+// it new ones.
 func (s *Store) restoreIndexEntries(ctx context.Context, key string) error {
 	id, ok := parseID(strings.TrimPrefix(key, recordFolder))
 	if !ok {

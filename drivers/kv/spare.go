@@ -10,12 +10,13 @@ import (
 
 const maxSpareEntries = 256
 
-// spareEntries recycles the unfinished index's entries after their calls end. The next resumable call
-// overwrites one with its own record's ID, which takes one request instead of a deletion and a creation. A
-// cleaner deletes an entry only if its revision is unchanged, so it can't delete one that was reused.
+// spareEntries recycles the unfinished index's entries after their calls end. The next resumable
+// call overwrites one with its own record's ID, which takes one request instead of a deletion and a
+// creation. A cleaner deletes an entry only if its revision is unchanged, so it can't delete one
+// that was reused.
 //
-// An entry that isn't reused is cleaned up when it's due. The number of spare entries depends on how many calls
-// run concurrently, not on how many ended.
+// An entry that isn't reused is cleaned up when it's due. The number of spare entries depends on
+// how many calls run concurrently, not on how many ended.
 type spareEntries struct {
 	mu      sync.Mutex
 	entries []indexEntry // oldest first
@@ -31,7 +32,8 @@ func (s *spareEntries) add(e indexEntry) {
 	s.entries = append(s.entries, e)
 }
 
-// take removes and returns an entry whose key has the prefix and whose due time is between earliest and latest.
+// take removes and returns an entry whose key has the prefix and whose due time is between earliest
+// and latest.
 func (s *spareEntries) take(prefix string, earliest, latest record.Time) (indexEntry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

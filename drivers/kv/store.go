@@ -79,7 +79,8 @@ func (s *Store) Capabilities() driver.Capabilities {
 // clockUnit is the unit of all stored times and durations.
 const clockUnit = time.Microsecond
 
-// now reads the wall clock, because the monotonic clock wouldn't notice that the machine was suspended.
+// now reads the wall clock, because the monotonic clock wouldn't notice that the machine was
+// suspended.
 func (s *Store) now() record.Clock {
 	return record.Clock{Now: record.Time(s.clock().UnixMicro()), Unit: clockUnit}
 }
@@ -90,7 +91,8 @@ func toClockSpan(d time.Duration) record.Span { return record.Clock{Unit: clockU
 // maxPayload returns the size limit for an outcome or input.
 func (s *Store) maxPayload() int { return s.maxValueSize - recordOverhead }
 
-// checkSize returns an error that wraps [driver.ErrTooLarge] if a record cannot hold the outcome or the input.
+// checkSize returns an error that wraps [driver.ErrTooLarge] if a record cannot hold the outcome or
+// the input.
 func (s *Store) checkSize(payload []byte) error {
 	if len(payload) > s.maxPayload() {
 		return errs.Wrapf(driver.ErrTooLarge, "outcome or input is too large (%d bytes, limit %d); store less, or raise idemkv.WithMaxValueSize",

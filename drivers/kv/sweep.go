@@ -31,7 +31,8 @@ type sweeper struct {
 	scrubCursors map[string]string // for each folder, the key after which scrubNextKeys continues
 }
 
-// sweepIfDue starts a background sweep, unless one is running or started less than sweepInterval ago.
+// sweepIfDue starts a background sweep, unless one is running or started less than sweepInterval
+// ago.
 func (s *Store) sweepIfDue() {
 	now := s.now()
 	w := &s.sweeper
@@ -47,8 +48,9 @@ func (s *Store) sweepIfDue() {
 	go s.sweepInBackground()
 }
 
-// sweepInBackground runs one sweep and records its result. Some clients panic if they're used after being
-// closed, and no caller could recover from that in this goroutine, so a panic is recorded as a failure.
+// sweepInBackground runs one sweep and records its result. Some clients panic if they're used after
+// being closed, and no caller could recover from that in this goroutine, so a panic is recorded as
+// a failure.
 func (s *Store) sweepInBackground() {
 	ctx, cancel := context.WithTimeout(context.Background(), sweepTimeout)
 	defer cancel()
@@ -67,9 +69,9 @@ func (s *Store) sweepInBackground() {
 	}
 }
 
-// recordResult saves a sweep's result. It logs a failure only if the previous sweep failed too, because a
-// single failure is normal when a program closes its backend. Sweeps are a minute apart, so this can't flood
-// the log.
+// recordResult saves a sweep's result. It logs a failure only if the previous sweep failed too,
+// because a single failure is normal when a program closes its backend. Sweeps are a minute apart,
+// so this can't flood the log.
 func (w *sweeper) recordResult(err error) {
 	w.mu.Lock()
 	repeated := err != nil && w.lastErr != nil
@@ -92,7 +94,8 @@ func (s *Store) sweep(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// Other processes may be sweeping the same page. With a random order, they share the work instead of repeating it.
+		// Other processes may be sweeping the same page. With a random order, they share the work
+		// instead of repeating it.
 		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
 		for group := range slices.Chunk(keys, 4*maxConcurrentVisits) {
 			if _, err := visitConcurrently(ctx, group, s.purgeByExpiryEntry); err != nil {

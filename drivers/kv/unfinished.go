@@ -22,8 +22,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 		}
 	}
 
-	// A key's DueAt comes from its index entry rather than its record, because the entry can be due earlier
-	// than the record, and keys are returned in entry order.
+	// A key's DueAt comes from its index entry rather than its record, because the entry can be due
+	// earlier than the record, and keys are returned in entry order.
 	type dueRecord struct {
 		*snapshot
 		entryAt record.Time
@@ -54,8 +54,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (res 
 	return res, nil
 }
 
-// readUnfinishedOrCleanUp returns an entry's record if it's currently unfinished. Otherwise it cleans up the
-// entry and returns nil.
+// readUnfinishedOrCleanUp returns an entry's record if it's currently unfinished. Otherwise it
+// cleans up the entry and returns nil.
 func (s *Store) readUnfinishedOrCleanUp(ctx context.Context, entryKey string) (due *snapshot, err error) {
 	f, ok, err := s.readEntryAndRecord(ctx, entryKey)
 	if !ok {

@@ -39,8 +39,8 @@ func (s *Store) dropPending(e *entry) {
 	}
 }
 
-// earliestFirst yields the entries in ResumeAt order. It visits only the entries that it yields and their
-// children in the heap.
+// earliestFirst yields the entries in ResumeAt order. It visits only the entries that it yields and
+// their children in the heap.
 func (a *agenda) earliestFirst(yield func(*entry) bool) {
 	next := newAgenda()
 	heap.Push(next, a.byResumeAt[0])

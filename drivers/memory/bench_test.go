@@ -50,8 +50,8 @@ func BenchmarkReplay(b *testing.B) {
 	}
 }
 
-// execute claims a key that has no outcome and completes it. It does not call b.Helper, which would take longer than
-// the calls being measured.
+// execute claims a key that has no outcome and completes it. It does not call b.Helper, which would
+// take longer than the calls being measured.
 func execute(b *testing.B, s *idemmemory.Store, id string) { //nolint:thelper // see above
 	p := params(id)
 	if res, err := s.Claim(b.Context(), p); err != nil || res.Decision != driver.DecisionClaimed {

@@ -62,8 +62,8 @@ var workloads = map[string]workload{
 	"retried dead letter": {isJob: true, run: inSteps(failOnce, decline)},
 }
 
-// start returns a function that sends a key until it has an outcome, and reports whether the workload ran. It must be
-// called in a synctest bubble.
+// start returns a function that sends a key until it has an outcome, and reports whether the
+// workload ran. It must be called in a synctest bubble.
 func (w workload) start(t *testing.T, op *idem.Operation) (send func(key int) (ran bool)) {
 	t.Helper()
 	var ran atomic.Bool
@@ -107,7 +107,8 @@ const (
 func TestFullStoreWithOneRetentionRecognizesRecentDuplicates(t *testing.T) {
 	t.Parallel()
 	for name, w := range workloads {
-		// With the shorter retention, outcomes expire before they can be evicted, but their steps don't.
+		// With the shorter retention, outcomes expire before they can be evicted, but their steps
+		// don't.
 		for _, retention := range []time.Duration{7 * time.Minute, idem.DefaultRetention} {
 			t.Run(name+"/"+retention.String(), func(t *testing.T) {
 				t.Parallel()

@@ -31,7 +31,8 @@ func TestCommitCannotOvertakeTheAbortOfACancelledCall(t *testing.T) {
 	a.wantEffects()
 }
 
-// slowAborts dials connections that delay an abort for longer than the engine waits for other cancelled requests.
+// slowAborts dials connections that delay an abort for longer than the engine waits for other
+// cancelled requests.
 type slowAborts struct{ net.Conn }
 
 func (slowAborts) DialContext(ctx context.Context, network, host string) (net.Conn, error) {

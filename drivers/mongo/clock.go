@@ -18,8 +18,8 @@ func clockAt(now serverTime) record.Clock {
 	return record.Clock{Now: record.Time(now), Unit: time.Millisecond}
 }
 
-// serverTimeOrZero converts t for an indexed field. It maps record.Never to 0, which omits the field from the
-// document.
+// serverTimeOrZero converts t for an indexed field. It maps record.Never to 0, which omits the
+// field from the document.
 func serverTimeOrZero(t record.Time) serverTime {
 	if t == record.Never {
 		return 0

@@ -10,8 +10,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 )
 
-// The engine limits how long it waits for a request, and for a transaction until its claim is granted. This file applies
-// the same kind of limit to the rest of a transaction, so that a connection that hangs is detected.
+// The engine limits how long it waits for a request, and for a transaction until its claim is
+// granted. This file applies the same kind of limit to the rest of a transaction, so that a
+// connection that hangs is detected.
 
 const (
 	slowRequestThreshold = 5 * time.Second // how long a request may take before we ping the server
@@ -19,9 +20,9 @@ const (
 	concurrentPings      = 5 // how many pings to send at the same time
 )
 
-// retryOnDeadConnection sends one of the transaction's requests. If the request hangs even though the server
-// responds to pings, its connection is dead. In that case, it cancels the request, which closes the connection,
-// and resends it over another one.
+// retryOnDeadConnection sends one of the transaction's requests. If the request hangs even though
+// the server responds to pings, its connection is dead. In that case, it cancels the request, which
+// closes the connection, and resends it over another one.
 func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(context.Context) error) error {
 	for {
 		once, cancel := context.WithCancel(ctx)
@@ -43,8 +44,8 @@ func (tx *transaction) retryOnDeadConnection(ctx context.Context, send func(cont
 	}
 }
 
-// answersPings reports whether the server responds to several concurrent pings in time. Using several
-// connections makes the client close any idle ones that are dead too.
+// answersPings reports whether the server responds to several concurrent pings in time. Using
+// several connections makes the client close any idle ones that are dead too.
 func answersPings(ctx context.Context, client *mongo.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()

@@ -12,11 +12,13 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// A record with a tombstone outlives its outcome. Until the outcome is erased, the record's reviewAt holds the
-// negated end of its retention. That way, erasing needs no extra index, and earlier versions of the store,
-// which only process a positive reviewAt, don't mistake the record for a step.
+// A record with a tombstone outlives its outcome. Until the outcome is erased, the record's
+// reviewAt holds the negated end of its retention. That way, erasing needs no extra index, and
+// earlier versions of the store, which only process a positive reviewAt, don't mistake the record
+// for a step.
 
-// erasedOutcome is stored in place of an erased outcome, because earlier versions refuse a completed record without an outcome.
+// erasedOutcome is stored in place of an erased outcome, because earlier versions refuse a
+// completed record without an outcome.
 const erasedOutcome = "\x00"
 
 const completionsPerEraseSweep = 50 // on average, one in this many completions with a tombstone erases expired outcomes
@@ -27,8 +29,9 @@ func (q queryRunner) eraseSteps(ctx context.Context, k driver.Key, generation in
 	return err
 }
 
-// sweepOutcomes erases expired outcomes on a random one in completionsPerEraseSweep calls, taking up to twice
-// as many as are added between sweeps. It ignores errors, because its caller's outcome is already stored.
+// sweepOutcomes erases expired outcomes on a random one in completionsPerEraseSweep calls, taking
+// up to twice as many as are added between sweeps. It ignores errors, because its caller's outcome
+// is already stored.
 func (q queryRunner) sweepOutcomes(ctx context.Context) {
 	if rand.IntN(completionsPerEraseSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
@@ -72,8 +75,8 @@ func (q queryRunner) eraseOutcomes(ctx context.Context, limit int) (erased int, 
 	return erased, nil
 }
 
-// findExpiredOutcomes returns up to limit records with expired outcomes, earliest first, along with the
-// server's time.
+// findExpiredOutcomes returns up to limit records with expired outcomes, earliest first, along with
+// the server's time.
 func (q queryRunner) findExpiredOutcomes(ctx context.Context, limit int) (ids []recordID, now serverTime, err error) {
 	earliest := options.Find().
 		SetProjection(bson.D{field("at", "$"+fieldReviewAt), field(snapshotFieldNow, q.nowExpr)}).
@@ -97,8 +100,8 @@ func (q queryRunner) findExpiredOutcomes(ctx context.Context, limit int) (ids []
 	return ids, now, nil
 }
 
-// recomputeEraseTimes rewrites the records whose reviewAt is an erase time, which recalculates it. An earlier
-// version of the store may have changed those records without updating reviewAt.
+// recomputeEraseTimes rewrites the records whose reviewAt is an erase time, which recalculates it.
+// An earlier version of the store may have changed those records without updating reviewAt.
 func (q queryRunner) recomputeEraseTimes(ctx context.Context, ids []recordID) error {
 	for _, id := range ids {
 		_, err := updateRecord(ctx, q, id.key(), func(e *recordSnapshot) (record.Result[struct{}], error) {

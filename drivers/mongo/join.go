@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/errs"
 )
 
-// sessionLockTimeout limits the wait for other calls in the transaction, because one of them may be waiting for this call.
+// sessionLockTimeout limits the wait for other calls in the transaction, because one of them may be
+// waiting for this call.
 const sessionLockTimeout = 10 * time.Second
 
 var (
@@ -36,8 +37,8 @@ func (q queryRunner) joinTransaction(
 	return res, err
 }
 
-// withSessionLock calls f while no other call is running in outer's transaction. If f fails, the whole
-// transaction fails.
+// withSessionLock calls f while no other call is running in outer's transaction. If f fails, the
+// whole transaction fails.
 func (q queryRunner) withSessionLock(ctx context.Context, outer *txContext, f func() error) (err error) {
 	waiting, cancel := context.WithTimeoutCause(ctx, sessionLockTimeout, errSessionBusy)
 	defer cancel()
@@ -82,8 +83,8 @@ func (q queryRunner) runJoined(
 	return res, err
 }
 
-// failTransaction keeps the transaction from committing after a joined call fails with cause. It returns the
-// error for that call.
+// failTransaction keeps the transaction from committing after a joined call fails with cause. It
+// returns the error for that call.
 func (q queryRunner) failTransaction(ctx context.Context, tx *transaction, cause error) error {
 	first := tx.joinedFailure.CompareAndSwap(nil, &cause)
 	if !first || tx.ownedByStore || !tx.session.TransactionRunning() {
@@ -96,8 +97,8 @@ func (q queryRunner) failTransaction(ctx context.Context, tx *transaction, cause
 	return cause
 }
 
-// mergeJoinedFailure combines err, which the function returned, with the first failure among the calls that
-// joined the transaction.
+// mergeJoinedFailure combines err, which the function returned, with the first failure among the
+// calls that joined the transaction.
 func (tx *transaction) mergeJoinedFailure(err error) error {
 	joined := tx.joinedFailure.Load()
 	switch {

@@ -73,8 +73,8 @@ func (s *Store) migrate(ctx context.Context) error {
 	return err
 }
 
-// isEmpty reports whether the collection has no documents. It returns an error if the first one isn't a record,
-// because the TTL index could delete the application's documents.
+// isEmpty reports whether the collection has no documents. It returns an error if the first one
+// isn't a record, because the TTL index could delete the application's documents.
 func (s *Store) isEmpty(ctx context.Context) (bool, error) {
 	first, err := s.records.FindOne(ctx, bson.D{}, options.FindOne().SetProjection(doc(fieldID, 1))).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {

@@ -53,7 +53,8 @@ func (e *recordSnapshot) complete(p *driver.CompleteParams) (record.Result[drive
 	return record.Complete(e.Record, p, e.clock)
 }
 
-// storeOutcome completes a record without reading it first, provided that it's still claimed with p's token.
+// storeOutcome completes a record without reading it first, provided that it's still claimed with
+// p's token.
 func (q queryRunner) storeOutcome(ctx context.Context, p *driver.CompleteParams) (res driver.CompleteResult, written bool, err error) {
 	e := newEmptySnapshot(p.Key)
 	e.Record = record.Record{State: driver.StateClaimed, Token: p.Token} // what the filter below requires

@@ -44,8 +44,9 @@ func (s *Store) Purge(ctx context.Context, p driver.PurgeParams) (driver.PurgeRe
 	})
 }
 
-// sweepSteps purges old steps on a random one in finishedStepsPerSweep calls, checking up to twice as many as
-// are added between sweeps. It ignores errors, because its caller's step is already stored.
+// sweepSteps purges old steps on a random one in finishedStepsPerSweep calls, checking up to twice
+// as many as are added between sweeps. It ignores errors, because its caller's step is already
+// stored.
 func (q queryRunner) sweepSteps(ctx context.Context) {
 	if rand.IntN(finishedStepsPerSweep) != 0 { //nolint:gosec // the timing of a sweep need not be unpredictable
 		return
@@ -65,8 +66,8 @@ func (q queryRunner) purgeRecords(ctx context.Context, limit int) (purged int, m
 	return purged, len(expired) == limit, err
 }
 
-// purgeSteps checks up to limit steps whose retention is over. It deletes a step if its generation ended, and
-// otherwise schedules another check.
+// purgeSteps checks up to limit steps whose retention is over. It deletes a step if its generation
+// ended, and otherwise schedules another check.
 func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, more bool, err error) {
 	steps, err := q.findDue(ctx, fieldReviewAt, limit)
 	if err != nil || len(steps) == 0 {
@@ -96,11 +97,12 @@ func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, mor
 	return purged, len(steps) == limit, err
 }
 
-// unreadableGeneration stands in for an unreadable record's generation. That record's steps are kept.
+// unreadableGeneration stands in for an unreadable record's generation. That record's steps are
+// kept.
 const unreadableGeneration = -1
 
-// openParentGenerations returns the current generation of each step's parent key, omitting parents that have an
-// outcome. An expired record counts until it's deleted.
+// openParentGenerations returns the current generation of each step's parent key, omitting parents
+// that have an outcome. An expired record counts until it's deleted.
 func (q queryRunner) openParentGenerations(ctx context.Context, steps []dueRecord) (map[driver.Key]int64, error) {
 	ids := make([]recordID, len(steps))
 	for i, d := range steps {

@@ -14,9 +14,10 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// The store makes its decisions in Go. It reads a record together with the server's clock, applies a rule from
-// package record, and replaces the record if its revision is unchanged. The two most common changes, a key's
-// first claim and a completion with an outcome, skip the read and take one command each.
+// The store makes its decisions in Go. It reads a record together with the server's clock, applies
+// a rule from package record, and replaces the record if its revision is unchanged. The two most
+// common changes, a key's first claim and a completion with an outcome, skip the read and take one
+// command each.
 
 // queryRunner sends the commands for one driver call.
 type queryRunner struct {
@@ -26,7 +27,8 @@ type queryRunner struct {
 	nowExpr        bson.D // the expression for the server's clock
 }
 
-// withQueryRunner calls f outside any session that ctx carries, and adds the method's name to its error.
+// withQueryRunner calls f outside any session that ctx carries, and adds the method's name to its
+// error.
 func withQueryRunner[T any](ctx context.Context, s *Store, method string, f func(context.Context, queryRunner) (T, error)) (T, error) {
 	var none T
 	ctx = withoutSession(ctx)
@@ -66,8 +68,8 @@ func (s *Store) newQueryRunner(ctx context.Context) (queryRunner, error) {
 	return q, nil
 }
 
-// forgetServerIfDowngraded checks whether err shows that a server was downgraded. If so, it makes the next
-// request detect the server's clock expression again.
+// forgetServerIfDowngraded checks whether err shows that a server was downgraded. If so, it makes
+// the next request detect the server's clock expression again.
 func (q queryRunner) forgetServerIfDowngraded(err error) {
 	if isUnknownExpression(err) {
 		q.serverInfo.Store(nil)
@@ -138,12 +140,13 @@ func (q queryRunner) find(ctx context.Context, filter bson.D, opts *options.Find
 	}
 }
 
-// updateRecord reads a key's record and writes it back if the rule changed it. It starts over if another call
-// wrote the record in between.
+// updateRecord reads a key's record and writes it back if the rule changed it. It starts over if
+// another call wrote the record in between.
 //
-// Only a write or a linearizable read proves that the record was current. A former primary that hasn't noticed
-// the election yet may be missing a claim, and its owner would be told that it lost the key. The first read is
-// still an ordinary one, because a linearizable read can wait 100 ms for the journal.
+// Only a write or a linearizable read proves that the record was current. A former primary that
+// hasn't noticed the election yet may be missing a claim, and its owner would be told that it lost
+// the key. The first read is still an ordinary one, because a linearizable read can wait 100 ms for
+// the journal.
 func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
 	var none A
 	for from := q.records; ; from = q.linearizableRecords {
@@ -170,7 +173,8 @@ func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule 
 	}
 }
 
-// replace writes the record r, unless the document was written or deleted since the snapshot e was read.
+// replace writes the record r, unless the document was written or deleted since the snapshot e was
+// read.
 func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (bool, error) {
 	unchanged := bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}
 	res, err := q.records.ReplaceOne(ctx, unchanged, e.encode(r))
@@ -180,9 +184,9 @@ func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.R
 	return res.MatchedCount == 1, nil
 }
 
-// findAndModify runs the command of the same name and returns the updated document, or nil if none matched. The
-// change must be safe to repeat. It avoids the client's retryable writes, because they store a copy of each
-// document, and their second attempt ignores the projection.
+// findAndModify runs the command of the same name and returns the updated document, or nil if none
+// matched. The change must be safe to repeat. It avoids the client's retryable writes, because they
+// store a copy of each document, and their second attempt ignores the projection.
 func (q queryRunner) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
 	command := append(bson.D{field("findAndModify", q.records.Name()), field("new", true)}, arguments...)
 	outsideSession := mongo.SessionFromContext(ctx) == nil
@@ -210,10 +214,12 @@ func (q queryRunner) mergeObjectsExpr(parts bson.A) bson.D {
 	return doc("$let", bson.D{field("vars", doc("now", q.nowExpr)), field("in", doc("$mergeObjects", parts))})
 }
 
-// timeFromNowExpr returns the expression for the server's time plus the offset t; see [newEmptySnapshot].
+// timeFromNowExpr returns the expression for the server's time plus the offset t; see
+// [newEmptySnapshot].
 func timeFromNowExpr(t serverTime) bson.D { return doc("$add", bson.A{"$$now", int64(t)}) }
 
-// timeFieldExprs returns expressions for d's time fields that count from the server's clock instead of from 0.
+// timeFieldExprs returns expressions for d's time fields that count from the server's clock instead
+// of from 0.
 func (d *stored) timeFieldExprs() bson.D {
 	times := doc(fieldEnd, timeFromNowExpr(d.End))
 	if d.DeleteAt != 0 {
@@ -231,7 +237,8 @@ func (d *stored) timeFieldExprs() bson.D {
 	return times
 }
 
-// maxCommandTries limits how many times a command is sent. The client waits for a new primary before each attempt.
+// maxCommandTries limits how many times a command is sent. The client waits for a new primary
+// before each attempt.
 const maxCommandTries = 5
 
 // waitBeforeRetry backs off after a failed attempt, and reports whether another is allowed.

@@ -27,8 +27,8 @@ const (
 	fieldStepOf     = "step.of"
 )
 
-// recordID is a record's _id. Text from callers is stored as binary data, so it doesn't have to be UTF-8, no
-// collation applies to it, and the server never mistakes it for an expression.
+// recordID is a record's _id. Text from callers is stored as binary data, so it doesn't have to be
+// UTF-8, no collation applies to it, and the server never mistakes it for an expression.
 type recordID struct {
 	Scope []byte `bson:"scope"`
 	ID    []byte `bson:"id"`
@@ -75,8 +75,8 @@ type stored struct {
 	ReviewAt serverTime `bson:"reviewAt,omitempty"` // when purgeSteps checks the step, or the negated time to erase the outcome; see erase.go
 }
 
-// recordSnapshot is a key's record as it was read, along with the server's clock. If the key has no document,
-// the record is zero.
+// recordSnapshot is a key's record as it was read, along with the server's clock. If the key has no
+// document, the record is zero.
 type recordSnapshot struct {
 	record.Record
 	clock record.Clock
@@ -87,17 +87,17 @@ type recordSnapshot struct {
 	reviewAt serverTime
 }
 
-// newEmptySnapshot returns the snapshot for a key without a document. Its clock reads 0, so every time in a
-// record built from it is an offset from now. [stored.timeFieldExprs] has the server add its own time to those
-// offsets.
+// newEmptySnapshot returns the snapshot for a key without a document. Its clock reads 0, so every
+// time in a record built from it is an offset from now. [stored.timeFieldExprs] has the server add
+// its own time to those offsets.
 func newEmptySnapshot(k driver.Key) *recordSnapshot {
 	return &recordSnapshot{id: recordIDOf(k), clock: clockAt(0)}
 }
 
 func newRevision() int64 { return rand.Int64() | 1 } //nolint:gosec // a revision only has to differ from the previous revision
 
-// These are the fields of a raw snapshot, the document in which the server returns a record along with its own
-// time. See [queryRunner.clockProjection].
+// These are the fields of a raw snapshot, the document in which the server returns a record along
+// with its own time. See [queryRunner.clockProjection].
 const (
 	snapshotFieldRecord = "record"
 	snapshotFieldNow    = "now"
@@ -161,7 +161,8 @@ func (d *stored) record() record.Record {
 	return r
 }
 
-// encode returns the document that replaces the snapshot's record with r. The document has a new revision.
+// encode returns the document that replaces the snapshot's record with r. The document has a new
+// revision.
 func (e *recordSnapshot) encode(r *record.Record) *stored {
 	d := &stored{
 		ID:          e.id,

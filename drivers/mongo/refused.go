@@ -9,12 +9,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 )
 
-// newRejectingSession returns a session that makes every command fail, because it doesn't belong to any of the
-// application's clients.
+// newRejectingSession returns a session that makes every command fail, because it doesn't belong to
+// any of the application's clients.
 //
-// An ended session from the application's own client wouldn't be safe. Before refusing a write, the client
-// increments the server session's transaction number. If another caller reused that server session, one of its
-// retried writes would then take effect twice.
+// An ended session from the application's own client wouldn't be safe. Before refusing a write, the
+// client increments the server session's transaction number. If another caller reused that server
+// session, one of its retried writes would then take effect twice.
 func newRejectingSession() *mongo.Session {
 	session, err := unconnectedClient().StartSession()
 	if err != nil {

@@ -18,9 +18,9 @@ type serverInfo struct {
 	Writable bool     `bson:"isWritablePrimary"`
 	Arbiters []string `bson:"arbiters"`
 
-	// hasCurrentDate is true if the server supports the $currentDate expression, which reads the clock of the
-	// member that holds the record. The only alternative is $$NOW, the time when the command arrived. Behind a
-	// router, that comes from the router's clock.
+	// hasCurrentDate is true if the server supports the $currentDate expression, which reads the
+	// clock of the member that holds the record. The only alternative is $$NOW, the time when the
+	// command arrived. Behind a router, that comes from the router's clock.
 	hasCurrentDate bool
 }
 
@@ -44,7 +44,8 @@ func (s *Store) describeServer(ctx context.Context) (*serverInfo, error) {
 		return nil, errStandalone
 	}
 
-	// A router validates a pipeline even if the database does not exist yet, so the probe also works before the first write.
+	// A router validates a pipeline even if the database does not exist yet, so the probe also
+	// works before the first write.
 	probe := mongo.Pipeline{doc("$match", doc(fieldID, 0)), doc("$project", doc(snapshotFieldNow, currentDateExpr))}
 	cursor, err := s.records.Aggregate(ctx, probe)
 	if isUnknownExpression(err) {

@@ -9,17 +9,17 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// step identifies the key that a finished step belongs to. The two records can be on different shards and can't
-// be changed together, so the step doesn't expire on its own. Instead, [queryRunner.purgeSteps] deletes it
-// after its key's generation ends.
+// step identifies the key that a finished step belongs to. The two records can be on different
+// shards and can't be changed together, so the step doesn't expire on its own. Instead,
+// [queryRunner.purgeSteps] deletes it after its key's generation ends.
 type step struct {
 	Of         recordID `bson:"of"`
 	Generation int64    `bson:"generation"`
 	Name       []byte   `bson:"name"`
 }
 
-// markHasSteps sets hasSteps in a parent key's record before one of its steps is stored. The flag reserves the
-// key for the current request, so a claim with a different fingerprint is refused.
+// markHasSteps sets hasSteps in a parent key's record before one of its steps is stored. The flag
+// reserves the key for the current request, so a claim with a different fingerprint is refused.
 func (q queryRunner) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
 	_, err := q.records.UpdateOne(ctx,

@@ -59,9 +59,9 @@ func (s *Store) Transact(ctx context.Context, p driver.TransactParams, fn driver
 	}
 }
 
-// uncertainIfClaimCommitted turns DecisionClaimed into DecisionUncertain if one of the call's earlier
-// transactions committed its claim without an outcome. Part of the effect was committed too, so the function
-// must not run again.
+// uncertainIfClaimCommitted turns DecisionClaimed into DecisionUncertain if one of the call's
+// earlier transactions committed its claim without an outcome. Part of the effect was committed
+// too, so the function must not run again.
 func uncertainIfClaimCommitted(claim driver.ClaimResult) driver.ClaimResult {
 	if claim.Decision == driver.DecisionClaimed && claim.Own {
 		claim.Decision = driver.DecisionUncertain
@@ -69,8 +69,8 @@ func uncertainIfClaimCommitted(claim driver.ClaimResult) driver.ClaimResult {
 	return claim
 }
 
-// replayOrBegin claims the key and, if the claim is granted, returns the open transaction that holds it.
-// Otherwise it returns only the claim's result.
+// replayOrBegin claims the key and, if the claim is granted, returns the open transaction that
+// holds it. Otherwise it returns only the claim's result.
 func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (*transaction, driver.ClaimResult, error) {
 	e, err := q.readSnapshot(ctx, q.records, p.Key)
 	if err != nil {
@@ -90,8 +90,8 @@ func (q queryRunner) replayOrBegin(ctx context.Context, p *driver.ClaimParams) (
 		return tx, claim, nil
 	}
 
-	// Commit even though the function won't run. The claim may have read a write that hasn't reached a majority
-	// yet, and the commit waits until it does.
+	// Commit even though the function won't run. The claim may have read a write that hasn't
+	// reached a majority yet, and the commit waits until it does.
 	if err == nil {
 		tx.committing = true
 		err = session.CommitTransaction(ctx)
@@ -111,7 +111,8 @@ func (q queryRunner) beginWithClaim(ctx context.Context, tx *transaction, p *dri
 	return claim, err
 }
 
-// runAndCommit calls fn, stores the outcome, and commits. It ends the transaction whether it returns or panics.
+// runAndCommit calls fn, stores the outcome, and commits. It ends the transaction whether it
+// returns or panics.
 func (q queryRunner) runAndCommit(
 	ctx context.Context, tx *transaction, claim driver.ClaimResult, p *driver.ClaimParams, fn driver.TransactFunc,
 ) (res driver.TransactResult, err error) {
@@ -174,8 +175,8 @@ func (q queryRunner) completeInTransaction(
 	return res, nil
 }
 
-// commit commits the transaction. A broken connection doesn't end a transaction, so if the result is unknown,
-// commit resends the request.
+// commit commits the transaction. A broken connection doesn't end a transaction, so if the result
+// is unknown, commit resends the request.
 func (tx *transaction) commit(ctx context.Context) error {
 	tx.committing = true
 	for try := 1; ; try++ {
@@ -198,9 +199,9 @@ func (tx *transaction) commit(ctx context.Context) error {
 
 var errTxEndedByFunction = errs.Wrapf(driver.ErrInvalid, "the function committed or aborted its own transaction; leave that to idem")
 
-// handleTxEndedByFunction deals with a function that committed or aborted the transaction itself. failure is
-// the function's error, if any. If the function committed, this stores its outcome or, after a failure, marks
-// the outcome as unknown. See [driver.ErrCommitted].
+// handleTxEndedByFunction deals with a function that committed or aborted the transaction itself.
+// failure is the function's error, if any. If the function committed, this stores its outcome or,
+// after a failure, marks the outcome as unknown. See [driver.ErrCommitted].
 func (q queryRunner) handleTxEndedByFunction(ctx context.Context, p *driver.ClaimParams, c *driver.CompleteParams, failure error) error {
 	if failure != nil {
 		c = &driver.CompleteParams{Key: p.Key, Token: p.Token, To: driver.StateUncertain, Retention: driver.RetainForever, Format: p.Format}

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// Unfinished implements [driver.Resumer]. It reads an index that contains only the records with an input.
+// Unfinished implements [driver.Resumer]. It reads an index that contains only the records with an
+// input.
 func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driver.UnfinishedResult, error) {
 	if err := checkLimit(p.Limit); err != nil {
 		return driver.UnfinishedResult{}, err
@@ -42,7 +43,8 @@ func (s *Store) Unfinished(ctx context.Context, p driver.UnfinishedParams) (driv
 	})
 }
 
-// dueFromFilter matches a scope's records that have an input and are due no earlier than from, which may be zero.
+// dueFromFilter matches a scope's records that have an input and are due no earlier than from,
+// which may be zero.
 func dueFromFilter(scope string, from time.Time) bson.D {
 	if from.IsZero() {
 		return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, existsFilter)}
@@ -50,7 +52,8 @@ func dueFromFilter(scope string, from time.Time) bson.D {
 	return bson.D{field(fieldScope, []byte(scope)), field(fieldResumeAt, doc("$gte", serverTime(clockAt(0).TimeOf(from))))}
 }
 
-// countUnfinished counts the records that match the filter. It sets only Total and Oldest in the result.
+// countUnfinished counts the records that match the filter. It sets only Total and Oldest in the
+// result.
 func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res driver.UnfinishedResult, err error) {
 	ages := options.Find().SetProjection(bson.D{field(fieldID, 0), field(fieldGeneration, 1), field(snapshotFieldNow, q.nowExpr)})
 	for document, err := range q.find(ctx, filter, ages) {
@@ -65,8 +68,8 @@ func (q queryRunner) countUnfinished(ctx context.Context, filter bson.D) (res dr
 	return res, nil
 }
 
-// unfinishedBatchSize is the cursor batch size in Unfinished. It limits how many records, each with its input,
-// are fetched only to be discarded because their functions are still running.
+// unfinishedBatchSize is the cursor batch size in Unfinished. It limits how many records, each with
+// its input, are fetched only to be discarded because their functions are still running.
 const unfinishedBatchSize = 32
 
 // Postpone implements [driver.Resumer].

@@ -35,10 +35,12 @@ var errOutsideTransaction = errs.Wrapf(driver.ErrInvalid, "idempgx: statement wa
 	"use idempgx.Tx(ctx)")
 
 // withoutCallerTx exempts the store's own connections from [RefuseBesideTransaction]. The store may
-// legitimately need a second connection while a transaction is open, such as for a nested AtLeastOnce call.
+// legitimately need a second connection while a transaction is open, such as for a nested
+// AtLeastOnce call.
 func withoutCallerTx(ctx context.Context) context.Context { return driver.HideTransactions(ctx) }
 
-// storeConnector applies [withoutCallerTx] to the connections that the store takes through database/sql.
+// storeConnector applies [withoutCallerTx] to the connections that the store takes through
+// database/sql.
 type storeConnector struct{ sqldriver.Connector }
 
 func (c storeConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {

@@ -19,7 +19,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// The oldest version of pgx that this module accepts has no PrepareConn, so BeforeAcquire shows what the hook would get.
+// The oldest version of pgx that this module accepts has no PrepareConn, so BeforeAcquire shows
+// what the hook would get.
 func TestHookRefusesOnlyStatementsOfTheProgramBesideItsTransaction(t *testing.T) {
 	t.Parallel()
 	config, err := pgxpool.ParseConfig(newShop(t).url)

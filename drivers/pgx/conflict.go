@@ -11,13 +11,13 @@ import (
 
 // txState is shared by a transaction and all of its savepoints.
 type txState struct {
-	// conflicted is set once a statement hits a deadlock or serialization failure. The store then reruns a
-	// failed function even if its error hides the conflict, as an http.Handler's does.
+	// conflicted is set once a statement hits a deadlock or serialization failure. The store then
+	// reruns a failed function even if its error hides the conflict, as an http.Handler's does.
 	conflicted atomic.Bool
 
 	endedByBatch atomic.Bool // see [endedTx]
-	// Large objects bypass conflictTrackingTx, so once the function uses them, only pgx's own Commit may
-	// end the transaction.
+	// Large objects bypass conflictTrackingTx, so once the function uses them, only pgx's own
+	// Commit may end the transaction.
 	usedLargeObjects atomic.Bool
 }
 
@@ -34,16 +34,16 @@ func (w *txState) noteConflict(err error) error {
 	return err
 }
 
-// conflictTrackingTx wraps a transaction or savepoint to notice conflicts, even if the function swallows
-// their errors.
+// conflictTrackingTx wraps a transaction or savepoint to notice conflicts, even if the function
+// swallows their errors.
 type conflictTrackingTx struct {
 	pgx.Tx
 
 	state *txState
 }
 
-// statementTarget returns pgx's transaction, or an [endedTx] that rejects everything once a batch committed
-// it.
+// statementTarget returns pgx's transaction, or an [endedTx] that rejects everything once a batch
+// committed it.
 func (t conflictTrackingTx) statementTarget() pgx.Tx {
 	if t.state.endedByBatch.Load() {
 		return endedTx{t.Tx}
@@ -62,8 +62,8 @@ func (t conflictTrackingTx) Prepare(ctx context.Context, name, text string) (*pg
 }
 
 func (t conflictTrackingTx) LargeObjects() pgx.LargeObjects {
-	// Panic because pgx.LargeObjects is a struct whose methods can't be made to fail, and they would use a
-	// connection that now belongs to another caller.
+	// Panic because pgx.LargeObjects is a struct whose methods can't be made to fail, and they
+	// would use a connection that now belongs to another caller.
 	if t.state.endedByBatch.Load() {
 		panic("idempgx: LargeObjects called after the transaction ended; use it only before your function returns")
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-// endedTx rejects every statement with pgx.ErrTxClosed. pgx doesn't notice a COMMIT inside a batch, so it
-// would otherwise send a function's late statements over a connection that now belongs to another caller.
+// endedTx rejects every statement with pgx.ErrTxClosed. pgx doesn't notice a COMMIT inside a batch,
+// so it would otherwise send a function's late statements over a connection that now belongs to
+// another caller.
 type endedTx struct{ pgx.Tx }
 
 func (endedTx) Begin(context.Context) (pgx.Tx, error) { return nil, pgx.ErrTxClosed }
@@ -38,8 +39,8 @@ func (endedTx) CopyFrom(context.Context, pgx.Identifier, []string, pgx.CopyFromS
 
 func (endedTx) SendBatch(context.Context, *pgx.Batch) pgx.BatchResults { return endedBatch{} }
 
-// endedRows is the result of a query on an [endedTx]. Like endedBatch, it embeds pgx's interface so that it
-// still compiles if pgx adds a method.
+// endedRows is the result of a query on an [endedTx]. Like endedBatch, it embeds pgx's interface so
+// that it still compiles if pgx adds a method.
 type endedRows struct{ pgx.Rows }
 
 func (endedRows) Close() {}

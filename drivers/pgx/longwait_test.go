@@ -39,7 +39,8 @@ func TestLongWaitForAFullPgxPoolIsReportedBeforeItEnds(t *testing.T) {
 				own, err := s.pool.Acquire(t.Context())
 				testenv.Must(t, err)
 
-				// With three calls, one waits in pgx's pool, and on the native store, the others wait in the store's queue.
+				// With three calls, one waits in pgx's pool, and on the native store, the others
+				// wait in the store's queue.
 				results := make(chan error)
 				for earlier, keys := range [][]string{{"alone"}, {"first", "second", "third"}} {
 					for _, key := range keys {

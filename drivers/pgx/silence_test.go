@@ -25,7 +25,8 @@ import (
 
 const farPoolSize = 4
 
-// farPool returns a pool whose connections lead through a proxy, and the options of a store with a new table.
+// farPool returns a pool whose connections lead through a proxy, and the options of a store with a
+// new table.
 func farPool(t *testing.T) (*pgxpool.Pool, *faults.Proxy, []idemsql.Option) {
 	t.Helper()
 	table := testenv.UniqueName()

@@ -17,8 +17,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// stallingNetwork leads to PostgreSQL. After a stall, the connections that were already open receive their data late, but a
-// handshake that began during the stall hangs until the test ends.
+// stallingNetwork leads to PostgreSQL. After a stall, the connections that were already open
+// receive their data late, but a handshake that began during the stall hangs until the test ends.
 type stallingNetwork struct {
 	working, hanging *faults.Proxy
 	stalled          atomic.Bool
@@ -68,7 +68,8 @@ func poolOnStallingNetwork(t *testing.T) (*pgxpool.Pool, *stallingNetwork) {
 	return pool, network
 }
 
-// If a caller that times out closed its healthy connection, the replacements would fill the pool with handshakes that hang.
+// If a caller that times out closed its healthy connection, the replacements would fill the pool
+// with handshakes that hang.
 func TestCallsSucceedAfterAStallWithoutWaitingForHangingHandshakes(t *testing.T) {
 	t.Parallel()
 	const (

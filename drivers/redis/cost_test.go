@@ -61,7 +61,8 @@ func TestWaitingForReplicasTakesOneMoreRoundTrip(t *testing.T) {
 	}
 }
 
-// If the driver never sends a time of day, the application's clock cannot have an effect on the records.
+// If the driver never sends a time of day, the application's clock cannot have an effect on the
+// records.
 func TestApplicationClockIsNotSent(t *testing.T) {
 	t.Parallel()
 	client, p := through(t, standalone(t))

@@ -124,7 +124,8 @@ func TestRetentionEndsOnTime(t *testing.T) {
 	}
 }
 
-// Durations too long for a Lua number are treated as infinite. Durations below 1 µs are rounded up to 1 µs.
+// Durations too long for a Lua number are treated as infinite. Durations below 1 µs are rounded up
+// to 1 µs.
 func TestVeryLongAndVeryShortDurations(t *testing.T) {
 	t.Parallel()
 	s := setup(t)

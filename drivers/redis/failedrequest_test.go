@@ -45,7 +45,8 @@ func (b *testStore) claimWithStep(p driver.ClaimParams) driver.ClaimResult {
 	return claim
 }
 
-// completeAsExpired stores an outcome of which only the tombstone is left by the time of the next request.
+// completeAsExpired stores an outcome of which only the tombstone is left by the time of the next
+// request.
 func (b *testStore) completeAsExpired(p driver.ClaimParams) {
 	b.t.Helper()
 	completion := completionOf(p, "paid")
@@ -98,8 +99,9 @@ var storeCalls = map[string]func(b *testStore, p driver.ClaimParams) storeCall{
 	},
 }
 
-// failNth makes the nth command fail, and returns a function that returns that command, or "" if there were too few.
-// An index has many shards, of which only the first one's listings and counts are included.
+// failNth makes the nth command fail, and returns a function that returns that command, or "" if
+// there were too few. An index has many shards, of which only the first one's listings and counts
+// are included.
 func (c *scriptedClient) failNth(n int) (failed func() string) {
 	var failedCommand string
 	c.intercept = func(command idemredis.Command) *idemredis.Reply {

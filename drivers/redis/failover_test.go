@@ -18,9 +18,10 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// TestCallsDuringAFailover kills a master while callers use it. A replica is promoted, and the old master returns as a
-// replica. Every result must come from a run of the function, and every error must be an idem.Error. An AtMostOnce
-// operation that waits for all replicas must never run a key twice.
+// TestCallsDuringAFailover kills a master while callers use it. A replica is promoted, and the old
+// master returns as a replica. Every result must come from a run of the function, and every error
+// must be an idem.Error. An AtMostOnce operation that waits for all replicas must never run a key
+// twice.
 func TestCallsDuringAFailover(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "masters that are killed under load")
@@ -77,7 +78,8 @@ type group struct {
 	isMaster func(*server) bool
 }
 
-// master returns the master, or in a cluster the master of slot 0. It returns nil if there is none at the moment.
+// master returns the master, or in a cluster the master of slot 0. It returns nil if there is none
+// at the moment.
 func (g *group) master() *server {
 	for _, n := range g.nodes {
 		if n.cmd != nil && g.isMaster(n) {

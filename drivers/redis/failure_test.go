@@ -21,8 +21,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// isScript reports whether the command runs a script. Such commands come from the driver, not from the client library
-// itself.
+// isScript reports whether the command runs a script. Such commands come from the driver, not from
+// the client library itself.
 func isScript(command []string) bool { return command[0] == "EVALSHA" || command[0] == "EVAL" }
 
 func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
@@ -78,7 +78,8 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 				testenv.Must(t, op.Drain(t.Context())) // revoking a claim holds the key for a moment
 			}
 
-			// After READONLY, the store may have closed all four shared connections, and rueidis notices each on its next use.
+			// After READONLY, the store may have closed all four shared connections, and rueidis
+			// notices each on its next use.
 			closedConnections := 0
 			if strings.Contains(reply, "READONLY") {
 				closedConnections = 4
@@ -93,8 +94,8 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 	}
 }
 
-// The connection breaks once for each command of a call: before the server gets the command, or before the client
-// gets the reply.
+// The connection breaks once for each command of a call: before the server gets the command, or
+// before the client gets the reply.
 func TestFunctionRunsOnceAlthoughAConnectionBreaks(t *testing.T) {
 	t.Parallel()
 	for _, lost := range []action{{before: true}, {after: true}} {
@@ -135,8 +136,8 @@ func TestFunctionRunsOnceAlthoughAConnectionBreaks(t *testing.T) {
 	}
 }
 
-// A server whose memory is full refuses claims of new keys. Functions that are running can still renew their lease and
-// record their outcome.
+// A server whose memory is full refuses claims of new keys. Functions that are running can still
+// renew their lease and record their outcome.
 func TestFullServerAcceptsTheOutcomesOfRunningFunctions(t *testing.T) {
 	t.Parallel()
 	client := spawn(t).dial()
@@ -274,7 +275,8 @@ func TestRequestReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T)
 		},
 	} {
 		options := standalone(t)
-		// With several connections, the request could pick an unopened one, and rueidis's handshake ignores cancellation.
+		// With several connections, the request could pick an unopened one, and rueidis's handshake
+		// ignores cancellation.
 		options.PipelineMultiplex = -1
 		// Only the context may end the request, or a timeout would let the test pass.
 		options.ConnWriteTimeout, options.Dialer.Timeout = time.Hour, time.Hour

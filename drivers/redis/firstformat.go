@@ -10,9 +10,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Redis has no schema to show whether a store ever held first-format records, which the earliest versions
-// of idem wrote. The store therefore scans the keys once, and saves the result under firstFormatMarkerKey
-// for all later processes.
+// Redis has no schema to show whether a store ever held first-format records, which the earliest
+// versions of idem wrote. The store therefore scans the keys once, and saves the result under
+// firstFormatMarkerKey for all later processes.
 const (
 	firstFormatMarkerKey = "first-format"
 	firstFormatFound     = "yes"
@@ -34,13 +34,13 @@ type firstFormatSearch struct {
 	cursor listCursor
 }
 
-// MayHaveFirstFormat reports whether the store may contain first-format records (see [idem.WithFirstFormat]).
-// Until it knows, it returns true and scans about a thousand more keys on each call. It's safe for
-// concurrent use.
+// MayHaveFirstFormat reports whether the store may contain first-format records (see
+// [idem.WithFirstFormat]). Until it knows, it returns true and scans about a thousand more keys on
+// each call. It's safe for concurrent use.
 //
 // The scan never finishes if the Redis user lacks the SCAN permission, so in that case, pass
-// [idem.WithFirstFormat](false) to save each call a read. Do so only if the first release never used the
-// store, or its requests run again.
+// [idem.WithFirstFormat](false) to save each call a read. Do so only if the first release never
+// used the store, or its requests run again.
 //
 // [idem.WithFirstFormat]: https://pkg.go.dev/github.com/idem-go/idem#WithFirstFormat
 func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
@@ -70,11 +70,13 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 	return answer == nil || *answer != firstFormatAbsent
 }
 
-// IsFirstFormat reports whether r, a record without an owner, should be treated as one that idem's first
-// release wrote. That's true for any such record once the store is known to have used that format.
+// IsFirstFormat reports whether r, a record without an owner, should be treated as one that idem's
+// first release wrote. That's true for any such record once the store is known to have used that
+// format.
 //
-// Until the store knows either way, it decides from r's bytes. If they're ambiguous, it returns an error,
-// and a call that doesn't fail open returns [idem.ErrStore] without running. It's safe for concurrent use.
+// Until the store knows either way, it decides from r's bytes. If they're ambiguous, it returns an
+// error, and a call that doesn't fail open returns [idem.ErrStore] without running. It's safe for
+// concurrent use.
 //
 // [idem.ErrStore]: https://pkg.go.dev/github.com/idem-go/idem#ErrStore
 func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
@@ -86,8 +88,8 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Err != nil {
 		return false, probe.Err
 	}
-	// Read the marker after the record. A process sets the marker before it rewrites a first-format record,
-	// so if the probe saw a rewritten one, the marker is already set.
+	// Read the marker after the record. A process sets the marker before it rewrites a first-format
+	// record, so if the probe saw a rewritten one, the marker is already set.
 	var found []string
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}

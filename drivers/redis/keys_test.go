@@ -22,7 +22,8 @@ func TestRedisKeyContainsScopeAndID(t *testing.T) {
 	}
 }
 
-// In a cluster, text in braces selects the node of a key. Keys that differ only in braces must still be different.
+// In a cluster, text in braces selects the node of a key. Keys that differ only in braces must
+// still be different.
 func TestKeysWithBracesAreDifferent(t *testing.T) {
 	t.Parallel()
 	for name, options := range onOneAndMany {

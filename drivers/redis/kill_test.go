@@ -19,8 +19,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// size returns the value of the environment variable IDEM_TEST_SIZE, or 1. It makes heavy tests longer; 10 is a long
-// run.
+// size returns the value of the environment variable IDEM_TEST_SIZE, or 1. It makes heavy tests
+// longer; 10 is a long run.
 func size() int {
 	n, err := strconv.Atoi(os.Getenv("IDEM_TEST_SIZE"))
 	if err != nil || n < 1 {
@@ -61,7 +61,8 @@ type load struct {
 	disturb func()
 }
 
-// keysARound is the number of keys in a round. Every caller calls all keys of a round, in random order.
+// keysARound is the number of keys in a round. Every caller calls all keys of a round, in random
+// order.
 const keysARound = 100
 
 // run returns the ledger after disturb has returned and all callers have final answers.
@@ -89,7 +90,8 @@ func (l load) run(t *testing.T) *ledger {
 	return book
 }
 
-// callUntilFinal retries Execute with the key until it returns a result or a final ErrOutcomeUnknown.
+// callUntilFinal retries Execute with the key until it returns a result or a final
+// ErrOutcomeUnknown.
 func (l load) callUntilFinal(t *testing.T, book *ledger, key string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
@@ -116,8 +118,8 @@ func (l load) callUntilFinal(t *testing.T, book *ledger, key string) {
 	}
 }
 
-// check checks that every result came from a run of the function, and that no key had more than limit effects. If
-// limit is 0, there may be any number.
+// check checks that every result came from a run of the function, and that no key had more than
+// limit effects. If limit is 0, there may be any number.
 func (b *ledger) check(t *testing.T, limit int) {
 	t.Helper()
 	again, answers := 0, 0
@@ -142,7 +144,8 @@ func (b *ledger) check(t *testing.T, limit int) {
 	t.Logf("%s: %d calls of %d keys, %d different results, %d repeated effects", t.Name(), b.calls, len(b.effects), answers, again)
 }
 
-// TestCallsWhileTheServerIsKilled kills and restarts a server that loses no acknowledged writes, while callers use it.
+// TestCallsWhileTheServerIsKilled kills and restarts a server that loses no acknowledged writes,
+// while callers use it.
 func TestCallsWhileTheServerIsKilled(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {

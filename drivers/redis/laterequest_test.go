@@ -44,8 +44,9 @@ func TestLateRequestFreesNoRunningKey(t *testing.T) {
 	}
 }
 
-// unsharedConnections sends each request over a connection of its own, so that later requests can overtake one that hangs.
-// rueidis's shared connections allow that only by chance, because it picks one of them at random.
+// unsharedConnections sends each request over a connection of its own, so that later requests can
+// overtake one that hangs. rueidis's shared connections allow that only by chance, because it picks
+// one of them at random.
 type unsharedConnections struct{ rueidis.Client }
 
 func (c unsharedConnections) Do(ctx context.Context, command rueidis.Completed) rueidis.RedisResult {

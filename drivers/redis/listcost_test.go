@@ -82,7 +82,8 @@ func TestCursorOfALargePageFitsOnACommandLine(t *testing.T) {
 	}
 }
 
-// idem list counts each page as Limit records, so short pages would make it stop before it has read as many as --scan asks for.
+// idem list counts each page as Limit records, so short pages would make it stop before it has read
+// as many as --scan asks for.
 func TestPageIsFullAlthoughTheDatabaseHasOtherKeys(t *testing.T) {
 	t.Parallel()
 	s, neighbor := setup(t), setup(t)

@@ -23,8 +23,8 @@ type node struct {
 // errMasterDown means that some of a cluster's records can't be read.
 var errMasterDown = errors.New("a cluster master is not responding, so its records cannot be read")
 
-// masters returns the servers that accept writes, sorted by address. If some of a cluster's masters don't
-// respond, it returns the others along with errMasterDown.
+// masters returns the servers that accept writes, sorted by address. If some of a cluster's masters
+// don't respond, it returns the others along with errMasterDown.
 func (s *Store) masters(ctx context.Context) ([]node, error) {
 	clients, err := s.client.Nodes(ctx)
 	if err != nil {
@@ -61,8 +61,8 @@ func (s *Store) masters(ctx context.Context) ([]node, error) {
 	return nodes, nil
 }
 
-// inspectNode reads a server's INFO. A server that forbids INFO is still usable, so that error goes into
-// infoErr instead of being returned.
+// inspectNode reads a server's INFO. A server that forbids INFO is still usable, so that error goes
+// into infoErr instead of being returned.
 func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	info, err := readInfo(ctx, c)
 	if isErrorKind(err, failure.Denied) || isErrorKind(err, failure.Wrong) {
@@ -71,8 +71,8 @@ func inspectNode(ctx context.Context, addr string, c Client) (node, error) {
 	return node{addr: addr, client: c, info: info}, err
 }
 
-// slotOwners returns the addresses of the masters that own slots, as the cluster advertises them. known is
-// false if CLUSTER SLOTS fails.
+// slotOwners returns the addresses of the masters that own slots, as the cluster advertises them.
+// known is false if CLUSTER SLOTS fails.
 func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	reply := c.Do(ctx, Command{"CLUSTER", "SLOTS"})[0]
 	for _, slots := range asList(reply.Value) { // the first slot, the last one, the master, and its replicas
@@ -85,7 +85,8 @@ func slotOwners(ctx context.Context, c Client) (addrs []string, known bool) {
 	return slices.Compact(addrs), reply.Err == nil
 }
 
-// mastersFingerprint changes whenever a master is replaced or restarted, which tells a scan to start over.
+// mastersFingerprint changes whenever a master is replaced or restarted, which tells a scan to
+// start over.
 func mastersFingerprint(masters []node) string {
 	var b strings.Builder
 	for _, m := range masters {
@@ -94,8 +95,8 @@ func mastersFingerprint(masters []node) string {
 	return b.String()
 }
 
-// readInfo reads the INFO fields that the store needs. It sends one command per section, because Redis 6
-// accepts only one section at a time.
+// readInfo reads the INFO fields that the store needs. It sends one command per section, because
+// Redis 6 accepts only one section at a time.
 func readInfo(ctx context.Context, c Client) (map[string]string, error) {
 	sections := [...]string{"server", "memory", "persistence", "replication"}
 	commands := make([]Command, len(sections))

@@ -45,12 +45,12 @@ func sameServer(a, b Client) bool {
 	return slices.ContainsFunc(a.Addrs(), func(addr string) bool { return slices.Contains(addrs, addr) })
 }
 
-// prefixExtensionCollides reports whether two stores can produce the same Redis key when one prefix extends
-// the other by s. For "idem:" and "idem:8:", s is "8:", which looks like the start of a record with an
-// 8-byte scope.
+// prefixExtensionCollides reports whether two stores can produce the same Redis key when one prefix
+// extends the other by s. For "idem:" and "idem:8:", s is "8:", which looks like the start of a
+// record with an 8-byte scope.
 //
-// After its prefix, a key has the scope's length (1 to [driver.MaxKeyPart]) and a colon. A digit always
-// follows s, because the store with the longer prefix appends a length too.
+// After its prefix, a key has the scope's length (1 to [driver.MaxKeyPart]) and a colon. A digit
+// always follows s, because the store with the longer prefix appends a length too.
 func prefixExtensionCollides(s string) bool {
 	digits, _, colon := strings.Cut(s, ":")
 	n, err := strconv.Atoi(digits)

@@ -197,8 +197,8 @@ func TestLayoutOfARecord(t *testing.T) {
 	}
 }
 
-// A claim of a new key takes a shorter path (grant.lua). Its record must be the same as the one written by a claim of a
-// released key.
+// A claim of a new key takes a shorter path (grant.lua). Its record must be the same as the one
+// written by a claim of a released key.
 func TestNewKeyIsClaimedLikeAReleasedOne(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]func(*driver.ClaimParams){

@@ -68,14 +68,16 @@ func (c *scriptedClient) replyTo(ctx context.Context, command idemredis.Command)
 	return idemredis.Reply{Value: value, Err: err}
 }
 
-// serverError returns a reply with the client's own error type, which the store needs to classify it.
+// serverError returns a reply with the client's own error type, which the store needs to classify
+// it.
 func serverError(t *testing.T, server rueidis.Client, message string) idemredis.Reply {
 	t.Helper()
 	command := server.B().Eval().Script("return {err = ARGV[1]}").Numkeys(0).Arg(message).Build()
 	return idemredis.Reply{Err: server.Do(t.Context(), command).Error()}
 }
 
-// safeMaster returns the replies of a master that can't lose writes. Each of the fields replaces one in INFO.
+// safeMaster returns the replies of a master that can't lose writes. Each of the fields replaces
+// one in INFO.
 func safeMaster(fields ...string) map[string]idemredis.Reply {
 	const info = "role:master\r\nredis_version:7.2.0\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\naof_enabled:1\r\naof_last_write_status:ok\r\n"
 	return map[string]idemredis.Reply{

@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// spawnStaleReplica starts a replica without any records, like an old master that hasn't caught up after a switchover.
+// spawnStaleReplica starts a replica without any records, like an old master that hasn't caught up
+// after a switchover.
 func spawnStaleReplica(t *testing.T) *server {
 	t.Helper()
 	return spawn(t, "--replicaof", "127.0.0.1", strconv.Itoa(testenv.Port(t)))
@@ -41,8 +42,8 @@ func TestReplicaDoesNotSayThatAClaimIsLost(t *testing.T) {
 	}
 }
 
-// What the store reads over one connection can decide what it writes over another. If the saga left the index, Resume
-// would never finish it, and if its steps expired, a later run would repeat them.
+// What the store reads over one connection can decide what it writes over another. If the saga left
+// the index, Resume would never finish it, and if its steps expired, a later run would repeat them.
 func TestSagaSurvivesAnyOneRequestToAStaleReplica(t *testing.T) {
 	t.Parallel()
 	master, replica := spawn(t).dial(), spawnStaleReplica(t).dial()
@@ -136,8 +137,8 @@ func TestReplicaListsTheUnfinishedKeysThatItHas(t *testing.T) {
 	}
 }
 
-// interruptSaga finishes two steps of a resumable call, releases it, and looks for it as Resume would. It repeats a
-// request that fails, and returns the steps' keys.
+// interruptSaga finishes two steps of a resumable call, releases it, and looks for it as Resume
+// would. It repeats a request that fails, and returns the steps' keys.
 func interruptSaga(s *testStore) (steps []driver.Key) {
 	s.t.Helper()
 	ctx := s.t.Context()
@@ -173,7 +174,8 @@ func interruptSaga(s *testStore) (steps []driver.Key) {
 	return steps
 }
 
-// makeReviewsDue has the next step that finishes check whether its saga is over, as it would after a day.
+// makeReviewsDue has the next step that finishes check whether its saga is over, as it would after
+// a day.
 func makeReviewsDue(s *testStore) {
 	s.t.Helper()
 	master := s.client

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// dying is the store of a process that dies. When dead is set, Complete and Release no longer reach the server.
+// dying is the store of a process that dies. When dead is set, Complete and Release no longer reach
+// the server.
 type dying struct {
 	*idemredis.Store
 

@@ -15,8 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/failure"
 )
 
-// Dialect identifies a database system, for functions such as [Steps] that have no connection to detect it
-// from.
+// Dialect identifies a database system, for functions such as [Steps] that have no connection to
+// detect it from.
 type Dialect uint8
 
 // The supported database systems.
@@ -27,9 +27,9 @@ const (
 	MariaDB    Dialect = 4
 )
 
-// dialects lists the supported databases in the order that [queryDialect] tries them. MySQL's version
-// string doesn't name it, so it must come after PostgreSQL and MariaDB, which accept the same version
-// query. If several entries share a name, the first one supplies the schema.
+// dialects lists the supported databases in the order that [queryDialect] tries them. MySQL's
+// version string doesn't name it, so it must come after PostgreSQL and MariaDB, which accept the
+// same version query. If several entries share a name, the first one supplies the schema.
 var dialects = []struct {
 	name Dialect
 	spec *dialect.Dialect
@@ -61,8 +61,8 @@ func (d Dialect) definition() *dialect.Dialect {
 
 // detectDialect identifies the server that db is connected to, and fails if it's unsupported.
 func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
-	// Retry while SQLite is busy, because connecting fails immediately if another process is switching a
-	// new file to its write-ahead log.
+	// Retry while SQLite is busy, because connecting fails immediately if another process is
+	// switching a new file to its write-ahead log.
 	for budget := newRetryBudget(); ; {
 		d, err := queryDialect(ctx, db)
 		if err == nil || sqlite.Dialect.KindOf(err) != failure.Refused {
@@ -74,8 +74,8 @@ func detectDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	}
 }
 
-// queryDialect tries each dialect's version query until the server accepts one. If they all fail, it
-// returns the first error.
+// queryDialect tries each dialect's version query until the server accepts one. If they all fail,
+// it returns the first error.
 func queryDialect(ctx context.Context, db *sqlx.DB) (*dialect.Dialect, error) {
 	var asked []string
 	var first error

@@ -9,15 +9,16 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// localClaims tracks the ExactlyOnce calls that this store is running, so that their duplicates can be
-// turned away without using a connection. That's correct only if all calls use the same table (see
-// [traits.TenantRouting]).
+// localClaims tracks the ExactlyOnce calls that this store is running, so that their duplicates can
+// be turned away without using a connection. That's correct only if all calls use the same table
+// (see [traits.TenantRouting]).
 type localClaims struct {
 	mu    sync.Mutex
 	byKey map[driver.Key]*localClaim
 }
 
-// localClaim represents one transaction's claim, from just before it's sent until the transaction ends.
+// localClaim represents one transaction's claim, from just before it's sent until the transaction
+// ends.
 type localClaim struct {
 	granted chan struct{} // closed when the claim is granted
 	ended   chan struct{} // closed when the transaction ends
@@ -28,9 +29,9 @@ type localClaim struct {
 	estimatedLeaseEnd time.Time
 }
 
-// addOrAwaitOther registers a claim on k and returns it as own, or returns other if a local transaction
-// already holds the key. If another call is still claiming the key, it waits to see whether that claim is
-// granted.
+// addOrAwaitOther registers a claim on k and returns it as own, or returns other if a local
+// transaction already holds the key. If another call is still claiming the key, it waits to see
+// whether that claim is granted.
 func (l *localClaims) addOrAwaitOther(ctx context.Context, k driver.Key, routing *traits.TenantRouting) (own, other *localClaim, err error) {
 	for !routing.Varies() {
 		l.mu.Lock()
@@ -72,8 +73,8 @@ func (l *localClaims) remove(k driver.Key, c *localClaim) {
 	close(c.ended)
 }
 
-// resultIfInFlight returns a duplicate's result if one of this store's transactions is running the key. It
-// doesn't wait for a claim that's still undecided.
+// resultIfInFlight returns a duplicate's result if one of this store's transactions is running the
+// key. It doesn't wait for a claim that's still undecided.
 func (l *localClaims) resultIfInFlight(k driver.Key, unit time.Duration) (res driver.ClaimResult, ok bool) {
 	l.mu.Lock()
 	c := l.byKey[k]
@@ -97,8 +98,8 @@ func (c *localClaim) markGranted(res driver.ClaimResult, p *driver.ClaimParams) 
 	close(c.granted)
 }
 
-// inFlightResult builds the result for a duplicate. Transactions have no lease, so LeaseLeft is only an
-// estimate of what would remain of the requested one.
+// inFlightResult builds the result for a duplicate. Transactions have no lease, so LeaseLeft is
+// only an estimate of what would remain of the requested one.
 func (c *localClaim) inFlightResult(unit time.Duration) driver.ClaimResult {
 	return driver.ClaimResult{
 		Decision:  driver.DecisionInFlight,

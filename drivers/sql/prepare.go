@@ -19,8 +19,8 @@ func (p *pool) preparedFor(t *table) *preparedStatements {
 	return &p.prepared
 }
 
-// prepare prepares a statement once per pool, and database/sql then repeats that on each connection that
-// uses it. Don't call it while holding a connection, because it may need a second one.
+// prepare prepares a statement once per pool, and database/sql then repeats that on each connection
+// that uses it. Don't call it while holding a connection, because it may need a second one.
 func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, error) {
 	slot := &p.preparedFor(t)[id]
 	if st := slot.Load(); st != nil {
@@ -31,16 +31,16 @@ func (p *pool) prepare(ctx context.Context, t *table, id stmt.ID) (*sql.Stmt, er
 		return nil, err
 	}
 	if !slot.CompareAndSwap(nil, st) {
-		// Another call won the race. Close our copy in the background, because its connection may now be
-		// waiting for a lock.
+		// Another call won the race. Close our copy in the background, because its connection may
+		// now be waiting for a lock.
 		go func() { _ = st.Close() }()
 		return slot.Load(), nil
 	}
 	return st, nil
 }
 
-// completionTable returns the table to prepare stmt.Complete for. It prefers the qualified table, because
-// the function may change the search path.
+// completionTable returns the table to prepare stmt.Complete for. It prefers the qualified table,
+// because the function may change the search path.
 func (db *database) completionTable() *table { return cmp.Or(db.qualifiedTable.Load(), db.table) }
 
 func (db *database) txStatementsPrepared(p *pool) bool {
@@ -48,8 +48,8 @@ func (db *database) txStatementsPrepared(p *pool) bool {
 		p.preparedFor(db.table)[stmt.ClaimExisting].Load() != nil && p.preparedFor(db.completionTable())[stmt.Complete].Load() != nil
 }
 
-// prepareTxStatements prepares a transaction's statements before it begins, because preparing them later
-// could need a second connection.
+// prepareTxStatements prepares a transaction's statements before it begins, because preparing them
+// later could need a second connection.
 func (db *database) prepareTxStatements(ctx context.Context, p *pool) error {
 	if db.txStatementsPrepared(p) {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// Otherwise, a completion that finds no claim would be sent to the same table twice. The test pretends that SQLite has a search
-// path, so that this package's tests need no PostgreSQL client.
+// Otherwise, a completion that finds no claim would be sent to the same table twice. The test
+// pretends that SQLite has a search path, so that this package's tests need no PostgreSQL client.
 func TestQualifiedExecutorIsNotQualifiedAgain(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)

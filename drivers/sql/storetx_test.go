@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// txCancelledBeforeRollback cancels its context at the last moment, so that database/sql may roll back in the background.
+// txCancelledBeforeRollback cancels its context at the last moment, so that database/sql may roll
+// back in the background.
 type txCancelledBeforeRollback struct {
 	NativeTx
 

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// balances is an in-process cache. A crash between a commit and forget can't leave it stale, because the
-// crash also empties it. A cache shared between processes would need expiring entries.
+// balances is an in-process cache. A crash between a commit and forget can't leave it stale,
+// because the crash also empties it. A cache shared between processes would need expiring entries.
 type balances struct {
 	pool *pgxpool.Pool
 

@@ -54,7 +54,8 @@ func TestConcurrentOrdersConserveMoneyAndOverdrawNoAccount(t *testing.T) {
 		return nil
 	})
 
-	// Each order has only one client, because a declined transfer isn't stored, and a duplicate may find a higher balance.
+	// Each order has only one client, because a declined transfer isn't stored, and a duplicate may
+	// find a higher balance.
 	var clients sync.WaitGroup
 	for client, c := range []struct{ from, to string }{{"ada", "bob"}, {"bob", "ada"}, {"ada", "bob"}, {"bob", "ada"}} {
 		clients.Go(func() {
@@ -96,7 +97,8 @@ func TestConcurrentWithdrawalsStopAtTheBalance(t *testing.T) {
 	}
 }
 
-// The test's transaction stands for a transfer from ada to bob that has locked only its first account.
+// The test's transaction stands for a transfer from ada to bob that has locked only its first
+// account.
 func TestTransfersInOppositeDirectionsDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	ctx, d := t.Context(), newDatabase(t)

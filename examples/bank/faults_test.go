@@ -51,8 +51,8 @@ func (d database) emptied() idemtest.Option {
 	})
 }
 
-// payoutsMatchPayments checks that the books show what the provider paid. A retry after the rerun window leaves the payout to an
-// operator, and its money may stay reserved until then.
+// payoutsMatchPayments checks that the books show what the provider paid. A retry after the rerun
+// window leaves the payout to an operator, and its money may stay reserved until then.
 func (d database) payoutsMatchPayments(ctx context.Context) idemtest.Option {
 	return idemtest.WithCheck(func(end idemtest.End) error {
 		if got, err := d.totals(ctx); err != nil || end.Unknown && got == (totals{debited: 1}) {
@@ -62,7 +62,8 @@ func (d database) payoutsMatchPayments(ctx context.Context) idemtest.Option {
 	})
 }
 
-// simulated returns a bank whose broker and cache are effects. The event is declared with the given options.
+// simulated returns a bank whose broker and cache are effects. The event is declared with the given
+// options.
 func simulated(p *idemtest.Process, pay func(context.Context, string, order) error, event ...idemtest.EffectOption) *bank {
 	send := p.Effect("event", append(event, idemtest.KeyedFor(7*24*time.Hour))...) // how long consumers remember a key
 	drop := p.Effect("drop", idemtest.After(), idemtest.MayRepeat(), idemtest.MayRemain(), idemtest.Optional())

@@ -29,7 +29,8 @@ CREATE FUNCTION conflict() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE seri
 CREATE CONSTRAINT TRIGGER conflict AFTER INSERT ON transfers INITIALLY DEFERRED
 FOR EACH ROW WHEN (NEW.id % 7 = 0) EXECUTE FUNCTION conflict()`
 
-// hangTimeout limits the wait for one order or event. The test as a whole takes as long as the machine needs.
+// hangTimeout limits the wait for one order or event. The test as a whole takes as long as the
+// machine needs.
 const hangTimeout = 5 * time.Minute
 
 // purchase is what three clients have seen who sent the same order.
@@ -111,7 +112,8 @@ func serveAndKill(t *testing.T, s settings, finished <-chan purchase, n int) (pu
 	return purchases
 }
 
-// checkPurchases checks that all clients of an order have the same receipt, and that none has read a stale balance.
+// checkPurchases checks that all clients of an order have the same receipt, and that none has read
+// a stale balance.
 func checkPurchases(t *testing.T, purchases []purchase, booked []db.Transfer) {
 	t.Helper()
 	balanceAfter, balance, reads := make(map[int64]int), 0, 0
@@ -141,7 +143,8 @@ func checkPurchases(t *testing.T, purchases []purchase, booked []db.Transfer) {
 	}
 }
 
-// checkEvents reads the stream until it has as many keys as there are transfers, and compares the two.
+// checkEvents reads the stream until it has as many keys as there are transfers, and compares the
+// two.
 func checkEvents(ctx context.Context, t *testing.T, s settings, booked []db.Transfer) {
 	t.Helper()
 	redis := must(rueidis.NewClient(must(rueidis.ParseURL(s.Broker))))
@@ -189,8 +192,9 @@ func buy(ctx context.Context, address, key string, isPayout bool) (p purchase) {
 	return p
 }
 
-// insist repeats a request until it gets a receipt. An impatient client leaves after it has first sent the request.
-// It backs off after each refusal. Otherwise the retries can keep a slow service so busy that no payout keeps its lease.
+// insist repeats a request until it gets a receipt. An impatient client leaves after it has first
+// sent the request. It backs off after each refusal. Otherwise the retries can keep a slow service
+// so busy that no payout keeps its lease.
 func insist(ctx context.Context, url, key string, impatient bool) (receipt string, replayed bool) {
 	first, leave := context.WithCancel(ctx)
 	defer leave()

@@ -22,8 +22,8 @@ func payoutKey(p payout) (string, error) {
 	return idem.JoinKey(p.From, p.Key), nil
 }
 
-// payOut reserves the money, pays through the provider, and records the transfer. If it runs again, it
-// skips the steps that already finished.
+// payOut reserves the money, pays through the provider, and records the transfer. If it runs again,
+// it skips the steps that already finished.
 func (b *bank) payOut(ctx context.Context, p payout) (db.Transfer, error) {
 	_, err := idem.StepOn(ctx, b.ledger, "reserve", func(ctx context.Context) (int64, error) {
 		return b.add(ctx, p.From, -p.Order.Cents)

@@ -95,8 +95,9 @@ func recordAfterOutage(outcome idem.Outcome) func(*world) {
 	return func(w *world) { w.loseReply(anns, 3*day); time.Sleep(3 * day); w.record(outcome) }
 }
 
-// Each result lists what the customer was told, what the provider charged, and the order's status two days later.
-// "Reported" means that a warning or an error was logged on the second of those days, and "interrupted" that a request was canceled.
+// Each result lists what the customer was told, what the provider charged, and the order's status
+// two days later. "Reported" means that a warning or an error was logged on the second of those
+// days, and "interrupted" that a request was canceled.
 var scenarios = []struct {
 	name string
 	play func(*world)

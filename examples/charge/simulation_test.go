@@ -19,7 +19,8 @@ import (
 const (
 	simulatedOrders = 40
 
-	// Each order's amounts have their own range of this size, which is how a charge is traced to its order.
+	// Each order's amounts have their own range of this size, which is how a charge is traced to
+	// its order.
 	centsPerOrder = 1000
 )
 
@@ -28,7 +29,8 @@ var (
 	outages = []time.Duration{time.Minute, time.Hour, 22 * time.Hour, 25 * time.Hour, 3 * day}
 )
 
-// The seed decides what happens, but the scheduler decides who wins a race, so a failure may take a few runs to repeat.
+// The seed decides what happens, but the scheduler decides who wins a race, so a failure may take a
+// few runs to repeat.
 func TestRandomFaultsNeverChargeTwiceOrLoseAChargedOrder(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testenv.Size(2, 10)) {
@@ -55,8 +57,8 @@ type simulation struct {
 
 func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
 
-// run sends each new order into a fault, while earlier customers return. Every seed has each
-// fault, and both a provider and a service that are down for 35 days.
+// run sends each new order into a fault, while earlier customers return. Every seed has each fault,
+// and both a provider and a service that are down for 35 days.
 func (s *simulation) run() {
 	faults := []func(Order){
 		s.closeTab, s.loseOneReply, s.crashDuring, s.decline, s.failSaves,

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// waysToLeaveAnOrder are the states in which a service without the job can leave an order that it charged.
+// waysToLeaveAnOrder are the states in which a service without the job can leave an order that it
+// charged.
 var waysToLeaveAnOrder = map[string]func(*world){
 	"lost reply": (*world).chargeWithoutJob,
 	"crash during the charge": func(w *world) {

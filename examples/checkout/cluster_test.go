@@ -18,12 +18,14 @@ import (
 	"github.com/idem-go/idem/internal/testenv/bubbledb"
 )
 
-// crashInterval exceeds a payment's lease, because crashes that follow each other closely could delay an order indefinitely.
+// crashInterval exceeds a payment's lease, because crashes that follow each other closely could
+// delay an order indefinitely.
 const crashInterval = 45 * time.Second
 
 var errCrashed = errors.New("the process crashed")
 
-// cluster runs two simulated processes of the shop, which share a database, and have an unreliable network to Stripe.
+// cluster runs two simulated processes of the shop, which share a database, and have an unreliable
+// network to Stripe.
 type cluster struct {
 	t       *testing.T
 	dice    *dice
@@ -120,7 +122,8 @@ func (c *cluster) takeCrash() bool {
 	return true
 }
 
-// process stands between a service and everything outside it. After a crash, its goroutines can no longer reach anything.
+// process stands between a service and everything outside it. After a crash, its goroutines can no
+// longer reach anything.
 type process struct {
 	*service
 	driver.Driver

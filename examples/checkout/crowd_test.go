@@ -109,7 +109,8 @@ func openService(t *testing.T, db *sqlx.DB, mock *mockStripe, emails *mailbox) *
 	return s
 }
 
-// race double-clicks with each card on the same page, while another tab edits the order and the job runs.
+// race double-clicks with each card on the same page, while another tab edits the order and the job
+// runs.
 func race(t *testing.T, replicas []*shop, id string, cards ...string) {
 	t.Helper()
 	page, err := replicas[0].finish(t.Context(), id)

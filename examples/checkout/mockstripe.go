@@ -29,8 +29,9 @@ const (
 
 var errConnectionBroke = errors.New("the connection broke")
 
-// mockStripe follows Stripe's documentation of PaymentIntents, refunds, events, and idempotency keys in its v1 API. It's an
-// http.RoundTripper, so its requests never leave the process. Don't copy it into your shop.
+// mockStripe follows Stripe's documentation of PaymentIntents, refunds, events, and idempotency
+// keys in its v1 API. It's an http.RoundTripper, so its requests never leave the process. Don't
+// copy it into your shop.
 type mockStripe struct {
 	routes *http.ServeMux
 
@@ -140,7 +141,8 @@ func (m *mockStripe) withFault(handle mockHandler) mockHandler {
 	}
 }
 
-// withKey replays a key's first response for 24 hours, even if it was an error. The refusals of validate aren't saved.
+// withKey replays a key's first response for 24 hours, even if it was an error. The refusals of
+// validate aren't saved.
 func (m *mockStripe) withKey(validate func(url.Values) *mockResponse, handle mockHandler) mockHandler {
 	return func(r mockRequest) *mockResponse {
 		if refusal := validate(r.form); refusal != nil {

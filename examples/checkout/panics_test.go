@@ -12,8 +12,8 @@ import (
 
 const clientBug = "a bug in the client"
 
-// panickingTransport makes Stripe's client panic after each request arrives, as it might on a
-// reply that it doesn't expect.
+// panickingTransport makes Stripe's client panic after each request arrives, as it might on a reply
+// that it doesn't expect.
 type panickingTransport struct{ stripe *mockStripe }
 
 func (p panickingTransport) RoundTrip(r *http.Request) (*http.Response, error) {

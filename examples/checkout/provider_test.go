@@ -10,7 +10,8 @@ import (
 
 var errTimeout = errors.New("the provider timed out")
 
-// fakeProvider repeats a key's first reply for 24 hours, without checking that the request is the same.
+// fakeProvider repeats a key's first reply for 24 hours, without checking that the request is the
+// same.
 type fakeProvider struct {
 	mu      sync.Mutex
 	replies map[string]reply

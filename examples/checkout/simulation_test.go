@@ -18,8 +18,9 @@ import (
 
 const simulatedOrders = 60
 
-// The shop runs only during these shifts, because simulating a day of its polling would take too long. They cover the
-// rush of customers, the end of the challenges, the end of the rerun window, the late events, and two tries at reconciling.
+// The shop runs only during these shifts, because simulating a day of its polling would take too
+// long. They cover the rush of customers, the end of the challenges, the end of the rerun window,
+// the late events, and two tries at reconciling.
 var shifts = []struct{ start, length time.Duration }{
 	{0, 8 * time.Minute},
 	{30 * time.Minute, 2 * time.Minute},
@@ -29,7 +30,8 @@ var shifts = []struct{ start, length time.Duration }{
 	{29 * time.Hour, 150 * time.Second},
 }
 
-// The seed decides what each actor does, but the scheduler decides who wins a race, so a failure may take a few runs to repeat.
+// The seed decides what each actor does, but the scheduler decides who wins a race, so a failure
+// may take a few runs to repeat.
 func TestRandomCustomersFaultsAndWebhooksKeepTheRules(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(testenv.Size(1, 20)) {
@@ -94,7 +96,8 @@ func (s *simulation) order(id string) Order {
 	return order
 }
 
-// playCustomer edits and double-clicks with all kinds of cards, sometimes in a tab that shows an old version.
+// playCustomer edits and double-clicks with all kinds of cards, sometimes in a tab that shows an
+// old version.
 func (s *simulation) playCustomer(d *dice, id string) {
 	var pages []Order
 	for step := range 7 {
@@ -120,7 +123,8 @@ func (s *simulation) playCustomer(d *dice, id string) {
 	}
 }
 
-// playStaff refunds each amount once. After an error, they reload, and click again unless the page shows that their refund ended.
+// playStaff refunds each amount once. After an error, they reload, and click again unless the page
+// shows that their refund ended.
 func (s *simulation) playStaff(d *dice, id string, amounts ...int64) {
 	s.sleepUntil(3 * time.Minute)
 	for _, cents := range amounts {
@@ -145,7 +149,8 @@ func (s *simulation) playStaff(d *dice, id string, amounts ...int64) {
 	}
 }
 
-// doubleClick sometimes sends a duplicate, and returns the result of the request that the browser waits for.
+// doubleClick sometimes sends a duplicate, and returns the result of the request that the browser
+// waits for.
 func (s *simulation) doubleClick(d *dice, click func(*process) bool) bool {
 	if d.oneIn(3) {
 		p := s.anyProcess(d)
@@ -154,7 +159,8 @@ func (s *simulation) doubleClick(d *dice, click func(*process) bool) bool {
 	return click(s.anyProcess(d))
 }
 
-// playStripe sends each event up to twice, with delays that reorder them, and has banks and customers end what's unfinished.
+// playStripe sends each event up to twice, with delays that reorder them, and has banks and
+// customers end what's unfinished.
 func (s *simulation) playStripe(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
@@ -200,7 +206,8 @@ func (s *simulation) payment(event mockEvent) mockIntent {
 	return s.stripe.payments(func(intent *mockIntent) bool { return intent.ID == event.objectID })[0]
 }
 
-// deliver repeats an event until it's acknowledged, and checks that a success pays its order within a minute.
+// deliver repeats an event until it's acknowledged, and checks that a success pays its order within
+// a minute.
 func (s *simulation) deliver(ctx context.Context, d *dice, event mockEvent) {
 	s.delay(d)
 	for !s.staysOpenFor(time.Minute) || event.deliver(ctx, s.anyProcess(d).webhookHandler) != http.StatusNoContent {

@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/bubbledb"
 )
 
-// Shops have pending orders that sent this request. Stripe would charge a retry with another key again, and reject one with other parameters.
+// Shops have pending orders that sent this request. Stripe would charge a retry with another key
+// again, and reject one with other parameters.
 func TestChargeRequestNeverChanges(t *testing.T) {
 	t.Parallel()
 	const (
@@ -88,7 +89,8 @@ func TestOrderThatAWebhookDeclinedIsPaidOnceAfterItsPaymentIsCanceled(t *testing
 	})
 }
 
-// See the same step. With its old version, the order's next click would reuse the key, and find the refunded payment.
+// See the same step. With its old version, the order's next click would reuse the key, and find the
+// refunded payment.
 func TestOrderThatAWebhookDeclinedIsChargedAgainAfterItsPaymentIsRefunded(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {

@@ -12,8 +12,9 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// An event carries the key that the provider received, which is a hash, so this table leads back to the order. Adding the
-// order's ID to the request instead would make the provider reject the retries of orders that are already pending.
+// An event carries the key that the provider received, which is a hash, so this table leads back to
+// the order. Adding the order's ID to the request instead would make the provider reject the
+// retries of orders that are already pending.
 const webhookSchema = `CREATE TABLE provider_requests (
 	provider_key VARCHAR(64) PRIMARY KEY,
 	purpose      VARCHAR(16) NOT NULL,
@@ -24,7 +25,8 @@ const webhookSchema = `CREATE TABLE provider_requests (
 
 var errConflict = errors.New("the provider's event contradicts the stored outcome")
 
-// providerEvent reports that a charge or a refund ended. Don't create one for a failure that the customer can still recover from.
+// providerEvent reports that a charge or a refund ended. Don't create one for a failure that the
+// customer can still recover from.
 type providerEvent struct {
 	ProviderKey string // the idempotency key that the provider received
 	ProviderID  string // the provider's ID for the charge or refund
@@ -44,7 +46,8 @@ type providerRequest struct {
 	Cents   int64  `db:"cents"`
 }
 
-// finishRefundFunc finishes a refund if it's pending, and returns the provider's ID for it, or "" if it failed.
+// finishRefundFunc finishes a refund if it's pending, and returns the provider's ID for it, or ""
+// if it failed.
 type finishRefundFunc func(ctx context.Context, key string) (providerID string, err error)
 
 // webhooks applies a provider's events to payments and refunds. Run inbox.Resume in the background.
@@ -53,12 +56,14 @@ type webhooks struct {
 	finishRefund finishRefundFunc
 	inbox        *idem.Operation
 
-	// accept stores an event as a job. Check the event's signature first, and acknowledge it only if accept returns nil.
+	// accept stores an event as a job. Check the event's signature first, and acknowledge it only
+	// if accept returns nil.
 	accept func(context.Context, providerEvent) error
 }
 
-// newWebhooks makes the shop remember its requests, so call it at startup in every process that charges or refunds, even
-// one that receives no webhooks. Pass a nil finishRefund if you don't use refunds.go.
+// newWebhooks makes the shop remember its requests, so call it at startup in every process that
+// charges or refunds, even one that receives no webhooks. Pass a nil finishRefund if you don't use
+// refunds.go.
 func newWebhooks(s *shop, store driver.Driver, finishRefund finishRefundFunc) (*webhooks, error) {
 	// The short lease makes a job that failed or crashed run again within seconds.
 	inbox, err := idem.New("payment-events", store, idem.AtLeastOnce, idem.WithRetention(retention), idem.WithLeaseTTL(10*time.Second))
@@ -83,7 +88,8 @@ func (w *webhooks) remember(ctx context.Context, providerKey, purpose, orderID s
 	return err
 }
 
-// apply is the job. It never writes to an order or a refund itself, so those rows always agree with idem's records.
+// apply is the job. It never writes to an order or a refund itself, so those rows always agree with
+// idem's records.
 func (w *webhooks) apply(ctx context.Context, e providerEvent) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -99,7 +105,8 @@ func (w *webhooks) apply(ctx context.Context, e providerEvent) error {
 			request.OrderID, request.Purpose, e.ProviderID, e.Cents, request.Cents))
 	}
 
-	// Without this, finish would only repeat the request, and a provider that replays a 500 would keep it pending for a day.
+	// Without this, finish would only repeat the request, and a provider that replays a 500 would
+	// keep it pending for a day.
 	if e.Succeeded {
 		if err := w.recordSuccess(ctx, request, e.ProviderID); err != nil {
 			return idem.Transient(err)
@@ -112,7 +119,8 @@ func (w *webhooks) apply(ctx context.Context, e providerEvent) error {
 
 	storedAsSuccess := storedID == e.ProviderID
 	if storedAsSuccess != e.Succeeded {
-		// The customer may have paid again since, so a person must decide. A permanent error makes the job a dead letter.
+		// The customer may have paid again since, so a person must decide. A permanent error makes
+		// the job a dead letter.
 		return idem.Permanent(fmt.Errorf("order %s: %s %s (succeeded: %t): %w; compare the order with the provider's records",
 			request.OrderID, request.Purpose, e.ProviderID, e.Succeeded, errConflict))
 	}
@@ -141,8 +149,8 @@ func (w *webhooks) recordSuccess(ctx context.Context, request providerRequest, p
 	}
 }
 
-// finish completes the request if it's pending. It returns the provider's ID from the order's or the refund's row, which is
-// empty or different unless this request succeeded.
+// finish completes the request if it's pending. It returns the provider's ID from the order's or
+// the refund's row, which is empty or different unless this request succeeded.
 func (w *webhooks) finish(ctx context.Context, request providerRequest) (providerID string, _ error) {
 	if request.Purpose == "refund" {
 		if w.finishRefund == nil {

@@ -1,5 +1,5 @@
-// Command cron bills each customer once a month, however many replicas run it. It reads a PostgreSQL connection
-// string from DATABASE_URL. See docs/how-to/protect-a-function.md.
+// Command cron bills each customer once a month, however many replicas run it. It reads a
+// PostgreSQL connection string from DATABASE_URL. See docs/how-to/protect-a-function.md.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Package boltdriver stores idempotency records in a bbolt file. It shows that a custom store needs only
-// four methods, which package idemkv turns into a driver.
+// Package boltdriver stores idempotency records in a bbolt file. It shows that a custom store needs
+// only four methods, which package idemkv turns into a driver.
 //
 //	backend, err := boltdriver.New(db)
 //	store, err := idemkv.New(backend, idemkv.WithClockSkew(0)) // only one process can open the file
@@ -15,8 +15,8 @@ import (
 
 var bucket = []byte("idem")
 
-// Backend implements idemkv.Backend. bbolt has no revisions, so each value serves as its own. It doesn't
-// support contexts either, but idem stops waiting for a request once its context is done.
+// Backend implements idemkv.Backend. bbolt has no revisions, so each value serves as its own. It
+// doesn't support contexts either, but idem stops waiting for a request once its context is done.
 type Backend struct {
 	db *bbolt.DB
 }
@@ -35,7 +35,8 @@ func New(db *bbolt.DB) (*Backend, error) {
 
 // Get returns the value of a key and its revision, which is empty if the key does not exist.
 func (b *Backend) Get(_ context.Context, key string) (value []byte, revision string, err error) {
-	// A read-only transaction can see a commit that isn't on disk yet, whereas a writable one waits for it.
+	// A read-only transaction can see a commit that isn't on disk yet, whereas a writable one waits
+	// for it.
 	tx, err := b.db.Begin(true)
 	if err != nil {
 		return nil, "", err

@@ -15,8 +15,8 @@ import (
 
 var records = flag.Int("records", 10_000, "the number of records in the larger store of BenchmarkSize")
 
-// BenchmarkSize compares a store that has 1,000 records with a larger one. It alternates between the two, so that both
-// meet the same load of the machine. The files are not synced.
+// BenchmarkSize compares a store that has 1,000 records with a larger one. It alternates between
+// the two, so that both meet the same load of the machine. The files are not synced.
 //
 //	go test ./examples/custom-driver -run='^$' -bench=Size -records=1000000 -timeout=1h
 func BenchmarkSize(b *testing.B) {

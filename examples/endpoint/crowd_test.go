@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/crowd"
 )
 
-// Four customers choose the same six keys, and request i pays 2 to the power of i, so the total shows which ones were recorded.
+// Four customers choose the same six keys, and request i pays 2 to the power of i, so the total
+// shows which ones were recorded.
 func TestConcurrentCustomersWithEqualKeysEachPayOnce(t *testing.T) {
 	t.Parallel()
 	const requests = 24

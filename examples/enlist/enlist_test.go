@@ -98,7 +98,8 @@ func TestHandlerWorksWithoutAStoreOrTheMiddleware(t *testing.T) {
 	crowd.WantNumber(t, db, "SELECT sum(amount) FROM payments", 500)
 }
 
-// Four customers choose the same six keys, and request i pays 2 to the power of i, so the total shows which ones were recorded.
+// Four customers choose the same six keys, and request i pays 2 to the power of i, so the total
+// shows which ones were recorded.
 func TestConcurrentCustomersWithEqualKeysEachPayOnce(t *testing.T) {
 	t.Parallel()
 	const requests = 24

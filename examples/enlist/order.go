@@ -10,8 +10,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// This file is for an order that must never be paid again under a new key, so it uses the order's ID
-// as the key. Adapt the queries to your tables.
+// This file is for an order that must never be paid again under a new key, so it uses the order's
+// ID as the key. Adapt the queries to your tables.
 
 var (
 	errDeclined    = errors.New("insufficient funds")
@@ -43,8 +43,8 @@ func (c checkout) payOrder(ctx context.Context, customer, order string, amount i
 		return err
 	}
 
-	// An earlier call committed and then crashed or failed. Every later call receives this error, so
-	// look up the order each time.
+	// An earlier call committed and then crashed or failed. Every later call receives this error,
+	// so look up the order each time.
 	var paid int64
 	err = c.db.QueryRowContext(ctx, "SELECT amount FROM order_payments WHERE customer = $1 AND order_id = $2", customer, order).Scan(&paid)
 	if errors.Is(err, sql.ErrNoRows) {

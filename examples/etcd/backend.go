@@ -1,5 +1,5 @@
-// Package etcddriver stores idempotency records in an etcd cluster. It shows how to use a replicated store
-// with package idemkv.
+// Package etcddriver stores idempotency records in an etcd cluster. It shows how to use a
+// replicated store with package idemkv.
 //
 //	backend := etcddriver.New(client, "idem/")
 //	store, err := idemkv.New(backend, idemkv.WithClockSkew(time.Second))
@@ -16,7 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Backend implements idemkv.Backend. A key's revision is its ModRevision, which increases cluster-wide.
+// Backend implements idemkv.Backend. A key's revision is its ModRevision, which increases
+// cluster-wide.
 type Backend struct {
 	client clientv3.KV
 	prefix string
@@ -27,8 +28,8 @@ func New(client clientv3.KV, prefix string) *Backend {
 	return &Backend{client: client, prefix: prefix}
 }
 
-// Get returns a key's value and revision, or an empty revision if the key doesn't exist. etcd's reads are
-// linearizable unless you use WithSerializable, which would allow stale reads.
+// Get returns a key's value and revision, or an empty revision if the key doesn't exist. etcd's
+// reads are linearizable unless you use WithSerializable, which would allow stale reads.
 func (b *Backend) Get(ctx context.Context, key string) (value []byte, revision string, err error) {
 	res, err := b.client.Get(ctx, b.prefix+key)
 	if err != nil || len(res.Kvs) == 0 {

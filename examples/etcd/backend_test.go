@@ -33,7 +33,8 @@ func TestHistories(t *testing.T) {
 	histories.Check(t, config(cluster.Client(0), cluster.Client(1)).Harness(), histories.Options{Histories: testenv.Size(50, 1000)})
 }
 
-// config gives each store a prefix of its own. Its first handle uses one client, and its peers the other.
+// config gives each store a prefix of its own. Its first handle uses one client, and its peers the
+// other.
 func config(first, second clientv3.KV) kvtest.Config {
 	var prefixes sync.Map
 

@@ -108,7 +108,8 @@ func TestHistoriesWhileLeadersAreKilled(t *testing.T) {
 	histories.Check(t, h, histories.Options{Histories: 1000})
 }
 
-// contention tells when the concurrent histories begin. The single calls before them must all be answered.
+// contention tells when the concurrent histories begin. The single calls before them must all be
+// answered.
 type contention struct {
 	claims atomic.Int64
 	begins func()

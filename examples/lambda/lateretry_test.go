@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// TestQueueDoublesNoChargeAndLosesNoMessage covers this through SQS and DynamoDB, but is too slow for every change.
+// TestQueueDoublesNoChargeAndLosesNoMessage covers this through SQS and DynamoDB, but is too slow
+// for every change.
 //
 //nolint:paralleltest // replaces the default HTTP transport
 func TestLateRedriveDoesNotChargeAgain(t *testing.T) {

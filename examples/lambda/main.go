@@ -1,13 +1,14 @@
-// Command lambda is an AWS Lambda function that tops up an account: it charges the customer, credits
-// the balance, and sends a receipt. docs/how-to/run-on-lambda.md explains its code and settings.
+// Command lambda is an AWS Lambda function that tops up an account: it charges the customer,
+// credits the balance, and sends a receipt. docs/how-to/run-on-lambda.md explains its code and
+// settings.
 //
 // Its DynamoDB driver is a preview that was tested against an emulator and not yet against AWS.
 //
-// The example hasn't run on AWS either. Its tests use an emulator of DynamoDB and SQS, and a mock of
-// Lambda's Runtime API that freezes the process between invocations and kills it at the deadline.
-// A top-up sends 21 requests to DynamoDB, 14 of them for its steps, and two to the provider. The
-// tests kill or freeze an instance during each request, and check that no charge, credit, or receipt
-// is duplicated or lost. To run all of them from the repository's root:
+// The example hasn't run on AWS either. Its tests use an emulator of DynamoDB and SQS, and a mock
+// of Lambda's Runtime API that freezes the process between invocations and kills it at the
+// deadline. A top-up sends 21 requests to DynamoDB, 14 of them for its steps, and two to the
+// provider. The tests kill or freeze an instance during each request, and check that no charge,
+// credit, or receipt is duplicated or lost. To run all of them from the repository's root:
 //
 //	IDEM_TEST_ALL=1 scripts/services run dynamodb -- go test -parallel=6 ./examples/lambda
 package main

@@ -8,7 +8,8 @@ import (
 	"net/http"
 )
 
-// callProvider stands in for your payment and email providers' SDKs. The provider must deduplicate requests by key.
+// callProvider stands in for your payment and email providers' SDKs. The provider must deduplicate
+// requests by key.
 func (s *service) callProvider(ctx context.Context, path, key string, o order) error {
 	body, err := json.Marshal(o)
 	if err != nil {

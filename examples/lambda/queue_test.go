@@ -85,7 +85,8 @@ func (q *queue) send(t *testing.T, account, body string) {
 	callSQS(t, "SendMessage", request)
 }
 
-// consume acts as an event source mapping with ReportBatchItemFailures until the queue is empty. It needs a simulated clock.
+// consume acts as an event source mapping with ReportBatchItemFailures until the queue is empty. It
+// needs a simulated clock.
 func (q *queue) consume(t *testing.T, function queueFunction) {
 	t.Helper()
 	for messages := q.source.receive(t); len(messages) > 0; messages = q.source.receive(t) {

@@ -87,7 +87,8 @@ var situations = map[string]situation{
 
 func issueReceipt(context.Context) (string, error) { return "a receipt", nil }
 
-// payWithoutStoringTheResult completes a key without a result, as a crash after an enlisted commit does in a SQL store.
+// payWithoutStoringTheResult completes a key without a result, as a crash after an enlisted commit
+// does in a SQL store.
 func payWithoutStoringTheResult(ctx context.Context, store driver.Driver) error {
 	payments, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithMaxResultSize(1), idem.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
@@ -97,7 +98,8 @@ func payWithoutStoringTheResult(ctx context.Context, store driver.Driver) error 
 	return err
 }
 
-// alertsOfCounts use the background count of unknown outcomes, which needs a running clock. unknown_test.go has their timelines.
+// alertsOfCounts use the background count of unknown outcomes, which needs a running clock.
+// unknown_test.go has their timelines.
 var alertsOfCounts = []string{"IdemOutcomeUnsettled", "IdemUnknownCountStale"}
 
 // withoutAlert says why a kind of notice has no rule.
@@ -153,7 +155,8 @@ func TestEachAlertFiresOnlyInItsSituation(t *testing.T) {
 	}
 }
 
-// A process that has one event, restarts, and has another before its first scrape reports the same counter throughout.
+// A process that has one event, restarts, and has another before its first scrape reports the same
+// counter throughout.
 func TestAlertForASingleEventFiresAgainRightAfterARestart(t *testing.T) {
 	t.Parallel()
 	alerts := readAlerts(t)

@@ -4,8 +4,8 @@
 //	go run .                      # in this folder
 //	curl localhost:9464/metrics
 //
-// This folder also contains Prometheus alerts (alerts.yaml) and a Grafana dashboard (dashboard.json), which
-// work with any program that uses idemotel. See docs/how-to/monitor.md.
+// This folder also contains Prometheus alerts (alerts.yaml) and a Grafana dashboard
+// (dashboard.json), which work with any program that uses idemotel. See docs/how-to/monitor.md.
 package main
 
 import (
@@ -47,7 +47,8 @@ func main() {
 	log.Fatal(server.ListenAndServe())
 }
 
-// newRegistry returns a registry that exports the process's start time, which the alerts need to notice an event right after a restart.
+// newRegistry returns a registry that exports the process's start time, which the alerts need to
+// notice an event right after a restart.
 func newRegistry() *prometheus.Registry {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -19,7 +19,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// shop is one process of a service that takes orders in steps, sends receipts as jobs, and forwards requests as the gateway does.
+// shop is one process of a service that takes orders in steps, sends receipts as jobs, and forwards
+// requests as the gateway does.
 type shop struct {
 	metrics *program
 	stop    func()
@@ -116,7 +117,8 @@ func (s *shop) forward(ctx context.Context, key string) {
 	_ = idem.Do(ctx, key, func(context.Context) error { return s.failIfDown(unreachedError{}) }, idem.On(s.gateway))
 }
 
-// withStaleMarkers adds what Prometheus stores for the time series that were in the previous scrape, but are gone from this one.
+// withStaleMarkers adds what Prometheus stores for the time series that were in the previous
+// scrape, but are gone from this one.
 func withStaleMarkers(scrape, previous model.Vector) model.Vector {
 	present := map[model.Fingerprint]bool{}
 	for _, sample := range scrape {

@@ -64,7 +64,8 @@ func (tl timeline) scrapes(t *testing.T) (scrapes []model.Vector) {
 	return scrapes
 }
 
-// firingMinutes evaluates the shipped rules once a minute with Prometheus's own code, and returns when each alert was firing.
+// firingMinutes evaluates the shipped rules once a minute with Prometheus's own code, and returns
+// when each alert was firing.
 func (tl timeline) firingMinutes(t *testing.T) map[string][]int {
 	t.Helper()
 	var alerts []*rules.AlertingRule
@@ -104,7 +105,8 @@ func busy(t *testing.T, s *shop, minute int) {
 	}
 }
 
-// oneOrder returns traffic in which a client sends one order, and retries it ten times a minute for the given number of minutes.
+// oneOrder returns traffic in which a client sends one order, and retries it ten times a minute for
+// the given number of minutes.
 func oneOrder(retryMinutes int) func(*testing.T, *shop, int) {
 	return func(t *testing.T, s *shop, minute int) {
 		t.Helper()
@@ -135,7 +137,8 @@ func TestHealthyServiceFiresNoAlert(t *testing.T) {
 	}
 }
 
-// wantOn checks that an alert begins by the minute from, stays on until the minute until, and ends within 75 minutes after that.
+// wantOn checks that an alert begins by the minute from, stays on until the minute until, and ends
+// within 75 minutes after that.
 func wantOn(t *testing.T, firing map[string][]int, alert string, from, until int) {
 	t.Helper()
 	minutes := firing[alert]

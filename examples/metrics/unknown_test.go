@@ -18,8 +18,8 @@ const (
 	settleMinute = 7 * 60
 )
 
-// crashThenSettle is traffic in which another process crashes during a payout, no client retries, and an operator settles the
-// payout seven hours later.
+// crashThenSettle is traffic in which another process crashes during a payout, no client retries,
+// and an operator settles the payout seven hours later.
 func crashThenSettle(t *testing.T, s *shop, minute int) {
 	t.Helper()
 	switch minute {
@@ -64,7 +64,8 @@ func TestAlertForACrashedPayoutStaysOnUntilItIsSettled(t *testing.T) {
 	}
 }
 
-// attentionPanel returns the numbers that the "Needs attention" panel shows at the end of the timeline.
+// attentionPanel returns the numbers that the "Needs attention" panel shows at the end of the
+// timeline.
 func (tl timeline) attentionPanel(t *testing.T) (numbers []string) {
 	t.Helper()
 	server := newProgram(t)

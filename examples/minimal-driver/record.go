@@ -32,7 +32,8 @@ func (r record) mayRunAgain() bool {
 // expired reports whether the key counts as new again.
 func (r record) expired(now time.Time) bool {
 	if r.mayRunAgain() {
-		// Even with a short retention, the retry of a crashed run mustn't look like the first attempt.
+		// Even with a short retention, the retry of a crashed run mustn't look like the first
+		// attempt.
 		return now.Sub(r.end) >= max(r.retention, driver.FenceMemory)
 	}
 	return now.Sub(r.end) >= r.retention

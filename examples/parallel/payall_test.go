@@ -71,7 +71,8 @@ func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 	}, idemtest.WithLateRetry(72*time.Hour))
 }
 
-// slowBank declines one invoice immediately, and takes a second to respond for the others. It loses its first response for the rent.
+// slowBank declines one invoice immediately, and takes a second to respond for the others. It loses
+// its first response for the rent.
 type slowBank struct {
 	mu       sync.Mutex
 	requests []string

@@ -17,9 +17,9 @@ import (
 
 var errDeclined = idem.Permanent(errors.New("card declined"))
 
-// charges makes the charges and counts them afterward. Under ExactlyOnce, a charge is a database row that's
-// committed together with its key's record. Under the other guarantees, it's a line in a file, which can't
-// be rolled back any more than a call to a payment provider can.
+// charges makes the charges and counts them afterward. Under ExactlyOnce, a charge is a database
+// row that's committed together with its key's record. Under the other guarantees, it's a line in a
+// file, which can't be rolled back any more than a call to a payment provider can.
 type charges struct {
 	db     *sqlx.DB
 	ledger *os.File // the file with the charges; nil: they are in the database
@@ -47,8 +47,8 @@ func (c *charges) charge(ctx context.Context, o order) (receipt, error) {
 		return receipt{}, err
 	}
 	if c.made++; c.made == c.crash {
-		// This is the worst moment for a crash: the money is taken, and the outcome is not
-		// recorded yet.
+		// This is the worst moment for a crash: the money is taken, and the outcome is not recorded
+		// yet.
 		return receipt{}, die()
 	}
 	return receipt{Charge: "ch-" + o.ID, Cents: o.Cents}, nil

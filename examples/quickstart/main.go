@@ -1,5 +1,5 @@
-// Command quickstart reads orders from a file and charges each one. The guarantee you choose determines how
-// it handles duplicates and crashes.
+// Command quickstart reads orders from a file and charges each one. The guarantee you choose
+// determines how it handles duplicates and crashes.
 //
 //	go run ./examples/quickstart                              # charges 200 orders, some of which are sent twice
 //	go run ./examples/quickstart                              # charges nothing, and replays every outcome

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// TestMain runs the program itself if QUICKSTART_CHILD is set. So a test can start the program as
-// a separate process, which may kill itself.
+// TestMain runs the program itself if QUICKSTART_CHILD is set. So a test can start the program as a
+// separate process, which may kill itself.
 func TestMain(m *testing.M) {
 	if os.Getenv("QUICKSTART_CHILD") != "" {
 		main()

@@ -2,8 +2,8 @@
 //
 //	go run ./examples/resume
 //
-// The program starts a server that charges the card and then kills itself. A second server finds the
-// unfinished payment and runs the remaining steps, and only then does the client retry.
+// The program starts a server that charges the card and then kills itself. A second server finds
+// the unfinished payment and runs the remaining steps, and only then does the client retry.
 package main
 
 import (
@@ -24,7 +24,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// shortLease lets the second server take over soon after the crash, which keeps the demonstration short.
+// shortLease lets the second server take over soon after the crash, which keeps the demonstration
+// short.
 const shortLease = 2 * time.Second
 
 // Order is the input of a payment. It is stored until the payment is finished.
@@ -134,8 +135,9 @@ func (s *server) pay(ctx context.Context, o Order) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// If the order was edited after a timeout, the provider may return the first charge. No retry can fix that, so someone has to
-	// refund that charge or collect the difference. They must not settle the key as succeeded before then, which would skip this check.
+	// If the order was edited after a timeout, the provider may return the first charge. No retry
+	// can fix that, so someone has to refund that charge or collect the difference. They must not
+	// settle the key as succeeded before then, which would skip this check.
 	if receipt.Cents != o.Cents {
 		return "", errEarlierCharge
 	}
@@ -152,8 +154,8 @@ func (s *server) pay(ctx context.Context, o Order) (string, error) {
 	return "paid with " + receipt.ID, nil
 }
 
-// step sends a request to a service. It includes a key because a step runs again if the process crashes
-// during it.
+// step sends a request to a service. It includes a key because a step runs again if the process
+// crashes during it.
 func (s *server) step(ctx context.Context, service, request string) (string, error) {
 	return idem.Step(ctx, service, func(ctx context.Context) (string, error) {
 		attempt, _ := idem.FromContext(ctx)
@@ -183,8 +185,8 @@ func die() {
 
 func (s *server) sayf(format string, args ...any) { fmt.Printf(s.name+": "+format+"\n", args...) }
 
-// finish resumes unfinished payments until one completes, and then repeats the client's request, which
-// receives the stored result.
+// finish resumes unfinished payments until one completes, and then repeats the client's request,
+// which receives the stored result.
 func (s *server) finish(ctx context.Context) error {
 	s.sayf("looks for unfinished payments")
 	resuming, stop := context.WithCancel(ctx)

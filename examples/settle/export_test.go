@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// longIncident is like duringIncident, but its payouts are minutes apart, and the provider received others before and after it.
+// longIncident is like duringIncident, but its payouts are minutes apart, and the provider received
+// others before and after it.
 func longIncident(t *testing.T, test func(t *testing.T, in *incident)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -31,7 +32,8 @@ func longIncident(t *testing.T, test func(t *testing.T, in *incident)) {
 	})
 }
 
-// rearrange returns the CSV file with its rows in the opposite order, or with the ID as the last column.
+// rearrange returns the CSV file with its rows in the opposite order, or with the ID as the last
+// column.
 func rearrange(file string, newestFirst, idLast bool) string {
 	lines := strings.Split(strings.TrimSpace(file), "\n")
 	if newestFirst {
@@ -108,7 +110,8 @@ func TestDoubtfulExportIsRefused(t *testing.T) {
 	}
 }
 
-// Half of a cell can be valid too. If the key "po-123" were read as "po-12", another payout would be recorded as paid.
+// Half of a cell can be valid too. If the key "po-123" were read as "po-12", another payout would
+// be recorded as paid.
 func TestExportIsRefusedIfItsLastCellMayBeCutOff(t *testing.T) {
 	t.Parallel()
 	for _, file := range []string{

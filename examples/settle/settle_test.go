@@ -28,8 +28,9 @@ func TestMain(m *testing.M) {
 
 const notCovered = "LEFT: the export doesn't cover all of its runs"
 
-// incident is a service whose payouts timed out an hour ago. A third of them were paid, a third were declined, and the rest
-// never arrived. Each key is used by three tenants, with a different result for each.
+// incident is a service whose payouts timed out an hour ago. A third of them were paid, a third
+// were declined, and the rest never arrived. Each key is used by three tenants, with a different
+// result for each.
 type incident struct {
 	*service
 
@@ -41,7 +42,8 @@ type incident struct {
 
 const payoutsPerResult = 4
 
-// export returns the payments of the last day, as if the provider had also received others at both ends of it.
+// export returns the payments of the last day, as if the provider had also received others at both
+// ends of it.
 func (p *provider) export() Export {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,8 +97,8 @@ func wantCounts(t *testing.T, s Settler, export Export, want map[string]int) {
 	}
 }
 
-// wantAllSettled retries every request, and checks that the provider received each one once, and that the client and the
-// service's table have the provider's result.
+// wantAllSettled retries every request, and checks that the provider received each one once, and
+// that the client and the service's table have the provider's result.
 func (in *incident) wantAllSettled(t *testing.T) {
 	t.Helper()
 	for _, request := range in.requests {
@@ -122,7 +124,8 @@ func (in *incident) wantAllSettled(t *testing.T) {
 	}
 }
 
-// referenceOf returns the reference that the service sends for a request, by running it against another store and provider.
+// referenceOf returns the reference that the service sends for a request, by running it against
+// another store and provider.
 func (*incident) referenceOf(t *testing.T, request Payout) string {
 	t.Helper()
 	bank := new(provider)

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// These tests check the service with the other way to send a mail, which docs/how-to/call-a-provider.md shows.
+// These tests check the service with the other way to send a mail, which
+// docs/how-to/call-a-provider.md shows.
 
 var errNotSent = errors.New("the mail was certainly not sent")
 
@@ -80,7 +81,8 @@ func TestMailThatTimesOutWaitsForAnOperator(t *testing.T) {
 	}
 }
 
-// mailAtMostOnce makes the service send its only receipt with sendAtMostOnce, and returns the operation.
+// mailAtMostOnce makes the service send its only receipt with sendAtMostOnce, and returns the
+// operation.
 func (f *fixture) mailAtMostOnce(t *testing.T) *idem.Operation {
 	t.Helper()
 	mails := must(idem.New("mails", must(idemsql.Open(t.Context(), f.db)), idem.AtMostOnce))

@@ -166,8 +166,8 @@ func TestMailThatFailsIsTriedAgain(t *testing.T) {
 	f.wantJobFinished(t, true)
 }
 
-// fixture is the service on SQLite, with providers that note their calls. Like a real payment provider, they return the
-// same ID for the same key.
+// fixture is the service on SQLite, with providers that note their calls. Like a real payment
+// provider, they return the same ID for the same key.
 type fixture struct {
 	db      *sql.DB
 	service *service
@@ -210,7 +210,8 @@ func (f *fixture) call(name string) error {
 	return err
 }
 
-// post sends an order, always with the same key, and waits for the first run of its job. It returns the ID of the subscription.
+// post sends an order, always with the same key, and waits for the first run of its job. It returns
+// the ID of the subscription.
 func (f *fixture) post(t *testing.T, customer, card string, wantStatus int) string {
 	t.Helper()
 	response := post(t, f.service, customer, card)
@@ -248,7 +249,8 @@ func (f *fixture) resume(t *testing.T) {
 	testenv.Must(t, f.service.jobs.Resume(resume.OneRound(t.Context())))
 }
 
-// want checks the number of subscriptions, and all calls of the providers so far, including those that have failed.
+// want checks the number of subscriptions, and all calls of the providers so far, including those
+// that have failed.
 func (f *fixture) want(t *testing.T, subscriptions int, calls ...string) {
 	t.Helper()
 	var rows int

@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// chargeError maps the provider's status, and the field that it blames, to an error. errDeclined and
-// errRejected are final, so they must prove that no attempt with this key charged the card.
+// chargeError maps the provider's status, and the field that it blames, to an error. errDeclined
+// and errRejected are final, so they must prove that no attempt with this key charged the card.
 func chargeError(status int, field string) error {
 	switch {
 	case status == http.StatusPaymentRequired:

@@ -36,7 +36,8 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 		return err
 	})
 
-	// This can catch changes that would break requests in flight. Run the test with IDEMTEST_SAVE=1 and -v to save the first version.
+	// This can catch changes that would break requests in flight. Run the test with IDEMTEST_SAVE=1
+	// and -v to save the first version.
 	earlierVersions := idemtest.WithEarlierVersions("testdata/subscribe")
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {

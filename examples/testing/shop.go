@@ -1,5 +1,5 @@
-// Package shop has a payment with two effects and a handler that writes to SQL, whose crash tests are in shop_test.go.
-// See docs/how-to/test-crashes.md.
+// Package shop has a payment with two effects and a handler that writes to SQL, whose crash tests
+// are in shop_test.go. See docs/how-to/test-crashes.md.
 package shop
 
 import (

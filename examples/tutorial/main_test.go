@@ -141,8 +141,8 @@ func wantPayments(t *testing.T, db *sql.DB, want int) {
 	}
 }
 
-// build builds the program with another address, and with a short lease for events. If old is not empty, its first
-// occurrence in the file is replaced.
+// build builds the program with another address, and with a short lease for events. If old is not
+// empty, its first occurrence in the file is replaced.
 func build(t *testing.T, address, file, old, replacement string) (program string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -237,7 +237,8 @@ type response struct {
 	replayed bool
 }
 
-// pay repeats a request until it has succeeded. The transaction of a killed service may still be open at first.
+// pay repeats a request until it has succeeded. The transaction of a killed service may still be
+// open at first.
 func pay(t *testing.T, address, customer, key string) response {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/crowd"
 )
 
-// Event i pays 2 to the power of i for one of three orders, so the total shows which events were recorded.
+// Event i pays 2 to the power of i for one of three orders, so the total shows which events were
+// recorded.
 func TestConcurrentEventsOfTheSameOrdersAreEachRecordedOnce(t *testing.T) {
 	t.Parallel()
 	const events = 24

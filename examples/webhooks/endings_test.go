@@ -21,7 +21,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// deliveryEnding is a row of the page's first table: what happens to a delivery, and what comes of it.
+// deliveryEnding is a row of the page's first table: what happens to a delivery, and what comes of
+// it.
 type deliveryEnding struct {
 	name     string
 	body     string        // empty: paid
@@ -91,7 +92,8 @@ func (e deliveryEnding) play(t *testing.T) string {
 	return fmt.Sprintf("%s | %s | %d | %s", first, second, len(operator.booked(t.Context())), cmp.Or(strings.Join(left, ", "), "nothing"))
 }
 
-// jobEnding is a row of the page's second table: what the service does that the job calls, and what comes of it.
+// jobEnding is a row of the page's second table: what the service does that the job calls, and what
+// comes of it.
 type jobEnding struct {
 	name   string
 	hangs  bool          // after it has carried out the first request

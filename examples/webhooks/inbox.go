@@ -41,8 +41,8 @@ func (in *inbox) accept(ctx context.Context, e event) error {
 	return in.enqueue(ctx, job{Key: delivery.StepKey("job"), Event: e})
 }
 
-// process is the job handler. It can run more than once. If an outage can outlast the other service's memory of a key, give in.jobs
-// a rerun window, or the order can be shipped twice.
+// process is the job handler. It can run more than once. If an outage can outlast the other
+// service's memory of a key, give in.jobs a rerun window, or the order can be shipped twice.
 func (in *inbox) process(ctx context.Context, j job) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()

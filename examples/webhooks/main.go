@@ -1,9 +1,10 @@
-// Command webhooks is the receiver of docs/how-to/receive-webhooks.md. It needs PostgreSQL, and the secret of the sender:
+// Command webhooks is the receiver of docs/how-to/receive-webhooks.md. It needs PostgreSQL, and the
+// secret of the sender:
 //
 //	DATABASE_URL=postgres://localhost/shop WEBHOOK_SECRET=secret go run .
 //
-// This file is the complete program. Each of the other files replaces part of it for a different kind of
-// work or sender.
+// This file is the complete program. Each of the other files replaces part of it for a different
+// kind of work or sender.
 package main
 
 import (

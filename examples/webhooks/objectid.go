@@ -22,8 +22,8 @@ type refund struct {
 
 // receiveID fetches the payment that a request names, and records each state and refund once.
 //
-// Its keys ignore the path and principal. If you have several webhooks, add the hook to the key with
-// idem.JoinKey before you go live, or an event can be dropped as another hook's duplicate.
+// Its keys ignore the path and principal. If you have several webhooks, add the hook to the key
+// with idem.JoinKey before you go live, or an event can be dropped as another hook's duplicate.
 func receiveID(
 	deliveries *idem.Operation, fetch func(ctx context.Context, id string) (payment, error),
 ) http.Handler {

@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// pagesRead returns how many pages the server has read so far, from its cache or the disk. PostgreSQL counts those of the
-// table and its indexes, and needs version 15. MySQL and MariaDB count all, so nothing else may use them.
+// pagesRead returns how many pages the server has read so far, from its cache or the disk.
+// PostgreSQL counts those of the table and its indexes, and needs version 15. MySQL and MariaDB
+// count all, so nothing else may use them.
 func (db *serverDB) pagesRead(b *testing.B) (n float64) {
 	b.Helper()
 	if db.DriverName() == "mysql" {

@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkEnlist compares first calls that enlist their own transaction with first calls whose transaction idem runs. Both write one
-// row. See compareTurns for the metrics.
+// BenchmarkEnlist compares first calls that enlist their own transaction with first calls whose
+// transaction idem runs. Both write one row. See compareTurns for the metrics.
 func BenchmarkEnlist(b *testing.B) {
 	for _, s := range sqlServers {
 		for _, network := range networks {
@@ -28,7 +28,8 @@ func BenchmarkEnlist(b *testing.B) {
 	}
 }
 
-// BenchmarkEnlistRowSize reports the size of the row that Enlist adds to each commit on PostgreSQL, without its index entries.
+// BenchmarkEnlistRowSize reports the size of the row that Enlist adds to each commit on PostgreSQL,
+// without its index entries.
 func BenchmarkEnlistRowSize(b *testing.B) {
 	db := connectServer(b, "pgx", testenv.Backend(b, testenv.Postgres))
 	call := db.numbered(db.enlisting(b))

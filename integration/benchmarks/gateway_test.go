@@ -44,8 +44,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// BenchmarkGateway compares first requests through `idem serve` on PostgreSQL with requests through the reverse proxy
-// of the standard library. See compareTurns for the metrics.
+// BenchmarkGateway compares first requests through `idem serve` on PostgreSQL with requests through
+// the reverse proxy of the standard library. See compareTurns for the metrics.
 func BenchmarkGateway(b *testing.B) {
 	place := allstores.NewPlace(b, testenv.Postgres)
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -71,7 +71,8 @@ func BenchmarkGateway(b *testing.B) {
 	compareTurns(b, gatewayClients, payAt(b, gateway), payAt(b, bare))
 }
 
-// payAt waits until a server listens at the address, and returns a function that sends it a request with a new key.
+// payAt waits until a server listens at the address, and returns a function that sends it a request
+// with a new key.
 func payAt(b *testing.B, address string) func(context.Context) error {
 	b.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: gatewayClients}}

@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// BenchmarkFingerprintGrowth reports, as x-small, how many times longer a fingerprint takes if the request is ten times as
-// large or as deep.
+// BenchmarkFingerprintGrowth reports, as x-small, how many times longer a fingerprint takes if the
+// request is ten times as large or as deep.
 func BenchmarkFingerprintGrowth(b *testing.B) {
 	const small, factor = 90, 10 // the larger request stays within the nesting limit
 	for _, shape := range []struct {
@@ -74,7 +74,8 @@ func revisionChain(depth int) any {
 	return latest
 }
 
-// buriedPayload grows with its depth, so scanning it once per level would take a hundred times as long at ten times the depth.
+// buriedPayload grows with its depth, so scanning it once per level would take a hundred times as
+// long at ten times the depth.
 func buriedPayload(depth int) any {
 	var request any = json.RawMessage("[" + strings.Repeat("7,", 10*depth) + "7]")
 	for range depth {

@@ -23,8 +23,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkLater compares idem.Later with River's InsertTx. A caller stores a call in an ExactlyOnce transaction, and waits
-// until it has started. River has the shortest pause between two fetches that it accepts.
+// BenchmarkLater compares idem.Later with River's InsertTx. A caller stores a call in an
+// ExactlyOnce transaction, and waits until it has started. River has the shortest pause between two
+// fetches that it accepts.
 func BenchmarkLater(b *testing.B) {
 	for _, callers := range []int{1, 64} {
 		b.Run(fmt.Sprint(callers, " callers"), func(b *testing.B) {
@@ -111,7 +112,8 @@ type announceArgs struct {
 
 func (announceArgs) Kind() string { return "announce" }
 
-// startRiver starts a client whose jobs call run. It returns the function that inserts a job in the transaction of ctx.
+// startRiver starts a client whose jobs call run. It returns the function that inserts a job in the
+// transaction of ctx.
 func startRiver(b *testing.B, pool *pgxpool.Pool, run func(context.Context, string) error) func(context.Context, string) error {
 	b.Helper()
 	ctx, silent := context.WithoutCancel(b.Context()), slog.New(slog.DiscardHandler)

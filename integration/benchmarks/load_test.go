@@ -21,8 +21,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkLoad measures the calls of many callers. SQLite is compared with hand-written statements,
-// and go-redis with rueidis. See compareTurns for the metrics.
+// BenchmarkLoad measures the calls of many callers. SQLite is compared with hand-written
+// statements, and go-redis with rueidis. See compareTurns for the metrics.
 func BenchmarkLoad(b *testing.B) {
 	b.Run("sqlite/64", func(b *testing.B) {
 		ours, raw := openSQLite(b), openSQLite(b)
@@ -50,8 +50,8 @@ func BenchmarkLoad(b *testing.B) {
 	})
 }
 
-// BenchmarkCrowd shows what becomes of the rate and the memory with ten times the callers. "KiB/caller" is the live
-// heap and the stacks during the calls, beyond those before.
+// BenchmarkCrowd shows what becomes of the rate and the memory with ten times the callers.
+// "KiB/caller" is the live heap and the stacks during the calls, beyond those before.
 func BenchmarkCrowd(b *testing.B) {
 	for _, callers := range []int{64, 640} {
 		b.Run(strconv.Itoa(callers), func(b *testing.B) {
@@ -76,8 +76,8 @@ func liveKiB() float64 {
 	return float64(samples[0].Value.Uint64()+samples[1].Value.Uint64()) / 1024
 }
 
-// BenchmarkPurgeUnderLoad reports how many expired records a first call deletes while 8 callers keep SQLite busy.
-// Purging keeps up if that is more than 1.
+// BenchmarkPurgeUnderLoad reports how many expired records a first call deletes while 8 callers
+// keep SQLite busy. Purging keeps up if that is more than 1.
 func BenchmarkPurgeUnderLoad(b *testing.B) {
 	db := openSQLite(b)
 	db.SetMaxIdleConns(connections)
@@ -102,7 +102,8 @@ func BenchmarkPurgeUnderLoad(b *testing.B) {
 	b.ReportMetric(p99(calls.latencies), "p99-ms")
 }
 
-// BenchmarkBatches compares first calls with and without batches, on a network with a round trip of 1 ms.
+// BenchmarkBatches compares first calls with and without batches, on a network with a round trip of
+// 1 ms.
 func BenchmarkBatches(b *testing.B) {
 	for _, s := range sqlServers {
 		b.Run(s.name, func(b *testing.B) {

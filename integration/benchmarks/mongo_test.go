@@ -27,9 +27,10 @@ import (
 
 var mongoRecords = flag.Int("mongo.records", 100_000, "the number of records in BenchmarkMongoFull")
 
-// mongoCalls makes the same calls with idem and with hand-written commands. Those insert a marker with a token and add the
-// result to it; an index expires it. They have no takeovers, fences or fingerprints, and use the clock of the client. Both
-// sides wait for a majority, and have random keys.
+// mongoCalls makes the same calls with idem and with hand-written commands. Those insert a marker
+// with a token and add the result to it; an index expires it. They have no takeovers, fences or
+// fingerprints, and use the clock of the client. Both sides wait for a majority, and have random
+// keys.
 type mongoCalls struct {
 	records, raw, effects *mongo.Collection
 	lease, exact          *idem.Operation
@@ -143,7 +144,8 @@ func compareCallers(b *testing.B, name string, ours, theirs func(context.Context
 	}
 }
 
-// BenchmarkMongo compares idem with the minimum that an engineer would write instead. See compareTurns for the metrics.
+// BenchmarkMongo compares idem with the minimum that an engineer would write instead. See
+// compareTurns for the metrics.
 func BenchmarkMongo(b *testing.B) {
 	for _, name := range mongotest.Servers {
 		b.Run(string(name), func(b *testing.B) {
@@ -160,8 +162,8 @@ func BenchmarkMongo(b *testing.B) {
 	}
 }
 
-// BenchmarkMongoFull compares first calls on a full store with hand-written commands on a collection of the same size, and
-// with first calls on a store that began empty.
+// BenchmarkMongoFull compares first calls on a full store with hand-written commands on a
+// collection of the same size, and with first calls on a store that began empty.
 func BenchmarkMongoFull(b *testing.B) {
 	full := openMongo(b, testenv.Mongo)
 	repeat(b, 1, withNewKeys(full.leased))
@@ -205,7 +207,8 @@ func flush(b *testing.B, collection *mongo.Collection) {
 	testenv.Must(b, collection.Database().Client().Database("admin").RunCommand(b.Context(), bson.M{"fsync": 1}).Err())
 }
 
-// BenchmarkMongoRecordSize reports the bytes of a record on one member: as BSON, compressed in its file, and in all indexes.
+// BenchmarkMongoRecordSize reports the bytes of a record on one member: as BSON, compressed in its
+// file, and in all indexes.
 func BenchmarkMongoRecordSize(b *testing.B) {
 	for _, name := range []testenv.Name{testenv.Mongo, testenv.MongoSharded} {
 		b.Run(string(name), func(b *testing.B) {

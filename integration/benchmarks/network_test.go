@@ -25,8 +25,8 @@ func delayed(b *testing.B, dsn string, trip time.Duration) string {
 	})
 }
 
-// proxied returns an address (or data source name) that leads to the same server through a proxy. link starts copying data
-// between each client and the server.
+// proxied returns an address (or data source name) that leads to the same server through a proxy.
+// link starts copying data between each client and the server.
 func proxied(b *testing.B, dsn string, link func(client, server net.Conn)) string {
 	b.Helper()
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
@@ -51,8 +51,8 @@ func proxied(b *testing.B, dsn string, link func(client, server net.Conn)) strin
 	return address.ReplaceAllString(dsn, l.Addr().String())
 }
 
-// forward copies data from one connection to the other, after a delay. When one of them is
-// closed, it closes the other.
+// forward copies data from one connection to the other, after a delay. When one of them is closed,
+// it closes the other.
 func forward(to, from net.Conn, delay time.Duration) {
 	type packet struct {
 		data []byte
@@ -81,7 +81,8 @@ func forward(to, from net.Conn, delay time.Duration) {
 	}
 }
 
-// sleepUntil lets the kernel wait. In an idle process, the timers of Go would round a short pause up to a millisecond.
+// sleepUntil lets the kernel wait. In an idle process, the timers of Go would round a short pause
+// up to a millisecond.
 func sleepUntil(due time.Time) {
 	for left := time.Until(due); left > 0; left = time.Until(due) {
 		pause := unix.NsecToTimeval(left.Nanoseconds())

@@ -19,8 +19,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkPgx measures ExactlyOnce on package idempgx. Each sub-benchmark names what it is compared with. See
-// compareTurns for the metrics.
+// BenchmarkPgx measures ExactlyOnce on package idempgx. Each sub-benchmark names what it is
+// compared with. See compareTurns for the metrics.
 func BenchmarkPgx(b *testing.B) {
 	for _, network := range networks {
 		b.Run(network.name, func(b *testing.B) {
@@ -45,8 +45,8 @@ func BenchmarkPgx(b *testing.B) {
 	}
 }
 
-// BenchmarkTraced measures idempgx on a pool with the tracer of otelpgx, beside hand-written statements on the same pool.
-// See compareTurns for the metrics.
+// BenchmarkTraced measures idempgx on a pool with the tracer of otelpgx, beside hand-written
+// statements on the same pool. See compareTurns for the metrics.
 func BenchmarkTraced(b *testing.B) {
 	for _, hooks := range []struct {
 		name string
@@ -154,7 +154,8 @@ func (db *pgxDB) unprotected(ctx context.Context, _ int64) error {
 	})
 }
 
-// pipelines sends BEGIN with the claim, and the outcome with COMMIT. It does not look at the results.
+// pipelines sends BEGIN with the claim, and the outcome with COMMIT. It does not look at the
+// results.
 func (db *pgxDB) pipelines(ctx context.Context, i int64) error {
 	key, token := "box-"+strconv.FormatInt(i, 10), rand.Text()
 	var claim, complete pgx.Batch

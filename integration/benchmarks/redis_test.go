@@ -91,8 +91,8 @@ func (r *redis) rawFirst(ctx context.Context) error {
 	return rawComplete.Exec(ctx, r.client, []string{key}, []string{token, rawOutcome, "60000"}).Error()
 }
 
-// replayed is the number of keys that are replayed. There are many, because concurrent calls of
-// the same key in one process share their answer, and would not ask the store.
+// replayed is the number of keys that are replayed. There are many, because concurrent calls of the
+// same key in one process share their answer, and would not ask the store.
 const replayed = 4096
 
 func (r *redis) replay(ctx context.Context) error {

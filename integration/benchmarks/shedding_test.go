@@ -8,8 +8,9 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// BenchmarkLoadShedding measures what WithLoadShedding costs a healthy store, by comparing a wrapped call that has a rerun window
-// with the same call without the option. A refusal fails the benchmark. See compareTurns for the metrics.
+// BenchmarkLoadShedding measures what WithLoadShedding costs a healthy store, by comparing a
+// wrapped call that has a rerun window with the same call without the option. A refusal fails the
+// benchmark. See compareTurns for the metrics.
 func BenchmarkLoadShedding(b *testing.B) {
 	window := idem.WithRerunWindow(23 * time.Hour)
 	for _, server := range readmeServers {

@@ -19,8 +19,8 @@ import (
 )
 
 // BenchmarkRecordSize reports by how much a first call grows the table and its indexes on
-// PostgreSQL, for several fill factors, and the memory of Redis.
-// The keys are random, as those of clients are.
+// PostgreSQL, for several fill factors, and the memory of Redis. The keys are random, as those of
+// clients are.
 func BenchmarkRecordSize(b *testing.B) {
 	for _, fill := range []int{70, 100} {
 		b.Run(fmt.Sprint(fill, "/quick"), func(b *testing.B) { recordSize(b, fill, 1, 0) })
@@ -77,8 +77,9 @@ func (r *redis) bytesOfARecord(b *testing.B) float64 {
 	return float64(bytes)
 }
 
-// BenchmarkRequestSize reports what the HTTP middleware stores for a request with a UUID as its key and a response of 300
-// bytes, and how much WAL or binary log that takes. The table is new, so the WAL has hardly any images of pages.
+// BenchmarkRequestSize reports what the HTTP middleware stores for a request with a UUID as its key
+// and a response of 300 bytes, and how much WAL or binary log that takes. The table is new, so the
+// WAL has hardly any images of pages.
 func BenchmarkRequestSize(b *testing.B) {
 	const requests = 20_000
 	for _, s := range agedServers[:2] { // MariaDB has no binary log by default

@@ -54,8 +54,8 @@ var networks = []struct {
 	callers []int
 }{{"loopback", 0, []int{1, 64}}, {"1ms", time.Millisecond, []int{1}}}
 
-// kinds are the calls that are compared with hand-written statements.
-// "mixed" has one replay among twenty calls.
+// kinds are the calls that are compared with hand-written statements. "mixed" has one replay among
+// twenty calls.
 var kinds = []string{"first", "replay", "mixed", "exactly-once", "exactly-once-replay", "exactly-once-mixed"}
 
 // BenchmarkServers compares idem with the statements that an engineer would write instead. See
@@ -108,8 +108,8 @@ func (db *serverDB) compare(b *testing.B, callers int, kinds []string) {
 	}
 }
 
-// compareSingleReplays measures replays that each follow a first call, so that they never form a series. "ratio" is the
-// median time of the hand-written statement divided by that of idem.
+// compareSingleReplays measures replays that each follow a first call, so that they never form a
+// series. "ratio" is the median time of the hand-written statement divided by that of idem.
 func (db *serverDB) compareSingleReplays(b *testing.B, kind string) {
 	b.Helper()
 	firstKind := map[string]string{"replay": "first", "exactly-once-replay": "exactly-once"}[kind]

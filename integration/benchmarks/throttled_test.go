@@ -18,14 +18,15 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The stores in this file are limited by injected latency rather than by the CPU, so their capacity is known.
+// The stores in this file are limited by injected latency rather than by the CPU, so their capacity
+// is known.
 const (
 	throttledConnections = 2
 	throttledTrip        = 100 * time.Millisecond
 	throttledScriptTime  = throttledTrip / throttledConnections // gives Redis the same capacity as the SQL servers
 
-	// throttledCapacity is how many calls with a rerun window the stores can serve per second without batches.
-	// Each takes three round trips.
+	// throttledCapacity is how many calls with a rerun window the stores can serve per second
+	// without batches. Each takes three round trips.
 	throttledCapacity = float64(time.Second) / float64(3*throttledScriptTime)
 )
 
@@ -65,8 +66,8 @@ func openThrottledSQL(b *testing.B, client string, backend testenv.Name, trip ti
 	return store
 }
 
-// openThrottledRedis makes each script take time, one after another. A slow network alone wouldn't limit Redis, because
-// rueidis pipelines its commands.
+// openThrottledRedis makes each script take time, one after another. A slow network alone wouldn't
+// limit Redis, because rueidis pipelines its commands.
 func openThrottledRedis(b *testing.B, scriptTime time.Duration) driver.Driver {
 	b.Helper()
 	prefix := openRedis(b, idem.AtLeastOnce, 0).run // its records are deleted afterward
@@ -84,8 +85,9 @@ func openThrottledRedis(b *testing.B, scriptTime time.Duration) driver.Driver {
 	return store
 }
 
-// forwardScripts copies a client's commands to Redis, and holds busy for as long as their scripts are meant to take.
-// Like Redis, it reads up to 16 KiB from one connection before it serves the next.
+// forwardScripts copies a client's commands to Redis, and holds busy for as long as their scripts
+// are meant to take. Like Redis, it reads up to 16 KiB from one connection before it serves the
+// next.
 func forwardScripts(server, client net.Conn, busy *sync.Mutex, scriptTime time.Duration) {
 	defer server.Close()
 	commands := make([]byte, 16<<10)

@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// splitPayment is a tree whose amounts only its JSON methods keep, so the default codec stores each node's JSON too.
+// splitPayment is a tree whose amounts only its JSON methods keep, so the default codec stores each
+// node's JSON too.
 type splitPayment struct {
 	cents int
 	Parts []splitPayment
@@ -31,7 +32,8 @@ func (s *splitPayment) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-// BenchmarkDeepTree reports, as x-decode, how many times longer it takes to encode a tree with 200 levels than to decode it.
+// BenchmarkDeepTree reports, as x-decode, how many times longer it takes to encode a tree with 200
+// levels than to decode it.
 func BenchmarkDeepTree(b *testing.B) {
 	const depth = 200
 	tree := splitPayment{cents: 5}

@@ -15,9 +15,10 @@ const (
 	turnTime = 100 * time.Millisecond // the approximate duration of a turn
 )
 
-// compareTurns runs both sides in turns, so that other work on the machine slows both of them.
-// The metric "ratio" is the throughput of the first function divided by that of the second (median
-// of all turns). "ratio-p10" and "ratio-p90" are its 10th and 90th percentiles. "p50-µs" is the median time of a call.
+// compareTurns runs both sides in turns, so that other work on the machine slows both of them. The
+// metric "ratio" is the throughput of the first function divided by that of the second (median of
+// all turns). "ratio-p10" and "ratio-p90" are its 10th and 90th percentiles. "p50-µs" is the median
+// time of a call.
 func compareTurns(b *testing.B, callers int, ours, theirs func(context.Context) error) {
 	b.Helper()
 	new(tally).turn(b, callers, warmUp, ours)

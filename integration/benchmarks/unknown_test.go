@@ -27,9 +27,10 @@ import (
 
 const unknownOutcomes = 2000
 
-// BenchmarkUnknown lists 2,000 unknown outcomes among 100,000 and a million finished records of the same operation. "index" is
-// the same table with the optional index of docs/how-to/monitor.md. "live-MB" is the most that the heap holds between two of
-// the listing's requests, beyond what it held before.
+// BenchmarkUnknown lists 2,000 unknown outcomes among 100,000 and a million finished records of the
+// same operation. "index" is the same table with the optional index of docs/how-to/monitor.md.
+// "live-MB" is the most that the heap holds between two of the listing's requests, beyond what it
+// held before.
 func BenchmarkUnknown(b *testing.B) {
 	for _, records := range []int{100_000, 1_000_000} {
 		size := "/" + strconv.Itoa(records)
@@ -104,7 +105,8 @@ func countOnMongo(b *testing.B, records int) {
 	})
 }
 
-// countOnRedis also reports the latency of first calls that another client makes during the count and, as "idle-", before it.
+// countOnRedis also reports the latency of first calls that another client makes during the count
+// and, as "idle-", before it.
 func countOnRedis(b *testing.B, records int) {
 	b.Helper()
 	b.Setenv(recordsEnv, strconv.Itoa(records))
@@ -123,8 +125,8 @@ func countOnRedis(b *testing.B, records int) {
 	})
 }
 
-// timeCallsDuring makes first calls until f returns. It pauses between them, because calls in a tight loop would mostly fall
-// into the gaps between a count's requests.
+// timeCallsDuring makes first calls until f returns. It pauses between them, because calls in a
+// tight loop would mostly fall into the gaps between a count's requests.
 func timeCallsDuring(b *testing.B, service *redis, f func()) (latencies []time.Duration) {
 	b.Helper()
 	ctx, stop := context.WithCancel(b.Context())

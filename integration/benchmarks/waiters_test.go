@@ -19,8 +19,9 @@ const (
 	waiterTurns = 7
 )
 
-// BenchmarkWaiters measures the first calls of one caller, in turns without and beside 1,000 calls that wait for keys
-// of another process. "ratio" is the p99 beside them divided by the p99 without them (median of all turns).
+// BenchmarkWaiters measures the first calls of one caller, in turns without and beside 1,000 calls
+// that wait for keys of another process. "ratio" is the p99 beside them divided by the p99 without
+// them (median of all turns).
 func BenchmarkWaiters(b *testing.B) {
 	for _, name := range []testenv.Name{testenv.Redis, testenv.Postgres, testenv.MySQL} {
 		b.Run(string(name), func(b *testing.B) {
@@ -56,8 +57,8 @@ func BenchmarkWaiters(b *testing.B) {
 	}
 }
 
-// openAt returns an operation with its own connections. Its records expire soon, because nothing else removes them from
-// Redis.
+// openAt returns an operation with its own connections. Its records expire soon, because nothing
+// else removes them from Redis.
 func openAt(b *testing.B, place allstores.Place) *idem.Operation {
 	b.Helper()
 	store := place.Open(b)

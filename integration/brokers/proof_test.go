@@ -20,14 +20,14 @@ const messagesEnv = "IDEM_TEST_MESSAGES"
 
 const consumers = 2
 
-// usual maps each broker to the guarantee that `make test-more` uses for it. Together they cover all
-// guarantees.
+// usual maps each broker to the guarantee that `make test-more` uses for it. Together they cover
+// all guarantees.
 var usual = map[string]idem.Guarantee{
 	"kafka": idem.ExactlyOnce, "nats": idem.ExactlyOnce, "rabbitmq": idem.AtMostOnce, "redis streams": idem.AtLeastOnce,
 }
 
-// TestKilledConsumersKeepTheGuarantee kills consumers at random times. Meanwhile messages are
-// sent twice, are delivered again, and fail. Each message must have exactly one effect under
+// TestKilledConsumersKeepTheGuarantee kills consumers at random times. Meanwhile messages are sent
+// twice, are delivered again, and fail. Each message must have exactly one effect under
 // ExactlyOnce, at most one under AtMostOnce, and at least one under AtLeastOnce.
 func TestKilledConsumersKeepTheGuarantee(t *testing.T) {
 	t.Parallel()

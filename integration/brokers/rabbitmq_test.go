@@ -76,7 +76,8 @@ var rabbitBroker = broker{
 	},
 }
 
-// declareRabbitQueue creates a queue for the duration of the test, and returns the broker's address.
+// declareRabbitQueue creates a queue for the duration of the test, and returns the broker's
+// address.
 func declareRabbitQueue(t *testing.T, name string, args amqp.Table) string {
 	t.Helper()
 	address := testenv.Backend(t, testenv.RabbitMQ)

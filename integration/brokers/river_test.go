@@ -26,7 +26,8 @@ type chargeArgs struct {
 
 func (chargeArgs) Kind() string { return "charge" }
 
-// riverSchema creates River's tables in a new schema, and returns the configuration of a client for it.
+// riverSchema creates River's tables in a new schema, and returns the configuration of a client for
+// it.
 func riverSchema(t *testing.T) (*pgxpool.Pool, *river.Config) {
 	t.Helper()
 	ctx := context.WithoutCancel(t.Context())

@@ -23,8 +23,8 @@ import (
 	"github.com/idem-go/idem/transports/idemriver"
 )
 
-// idemriver reads River's private state for resumable steps. These tests run River's own steps in a real
-// client, so they fail if a new version renames any of it.
+// idemriver reads River's private state for resumable steps. These tests run River's own steps in a
+// real client, so they fail if a new version renames any of it.
 
 var errBankDown = errors.New("the bank is down")
 
@@ -120,7 +120,8 @@ func failOnce(err error) func() error {
 	}
 }
 
-// twoSteps returns a worker that leaves its steps' errors to River. The credit fails whenever trouble does.
+// twoSteps returns a worker that leaves its steps' errors to River. The credit fails whenever
+// trouble does.
 func twoSteps(trouble func() error) func(context.Context, *transfers) error {
 	return func(ctx context.Context, x *transfers) error {
 		river.ResumableStep(ctx, "debit", nil, func(ctx context.Context) error { return x.write(ctx, "debit") })
@@ -226,7 +227,8 @@ func TestRiverJobThatSkipsEveryStepDoesNotUseUpItsKey(t *testing.T) {
 func TestRiverNeverSkipsAStepThatExactlyOnceRolledBack(t *testing.T) {
 	t.Parallel()
 	for worker, newWorker := range workersWithSteps {
-		// If the worker returns an error itself, idem learns of the checkpoint only from the next attempt's metadata.
+		// If the worker returns an error itself, idem learns of the checkpoint only from the next
+		// attempt's metadata.
 		for _, returnsError := range []bool{false, true} {
 			t.Run(fmt.Sprint(worker, ", worker returns the error: ", returnsError), func(t *testing.T) {
 				t.Parallel()

@@ -77,7 +77,8 @@ func (s *service) bookings() map[string]int {
 	return maps.Clone(s.booked)
 }
 
-// consumeUntil runs a consumer until it has booked that many orders, and has logged that many dead letters.
+// consumeUntil runs a consumer until it has booked that many orders, and has logged that many dead
+// letters.
 func (s *service) consumeUntil(t *testing.T, q queue, orders, deadLetters int) {
 	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute) // ends the test if a message blocks the others

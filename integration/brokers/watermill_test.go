@@ -21,7 +21,8 @@ import (
 	"github.com/idem-go/idem/transports/idemwatermill"
 )
 
-// watermillShop records the orders from a watermill-sql topic, each in a transaction of the handler's own.
+// watermillShop records the orders from a watermill-sql topic, each in a transaction of the
+// handler's own.
 type watermillShop struct {
 	db         *sql.DB
 	store      *idemsql.Store
@@ -86,7 +87,8 @@ func (s *watermillShop) record(m *message.Message) error {
 	return nil
 }
 
-// consume runs a router until the test ends, and reports each delivery's order once the delivery is over.
+// consume runs a router until the test ends, and reports each delivery's order once the delivery is
+// over.
 func (s *watermillShop) consume(t *testing.T, beforeIdem ...message.HandlerMiddleware) <-chan string {
 	t.Helper()
 	op := stores.Operation(t, "orders", s.store, idem.AtLeastOnce, idem.WithOwnTransaction(), idem.WithLogger(slog.New(slog.DiscardHandler)))

@@ -20,7 +20,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// serveConsole serves a console in which the user "ann" may change records, and returns its address.
+// serveConsole serves a console in which the user "ann" may change records, and returns its
+// address.
 func serveConsole(t *testing.T, d driver.Driver) string {
 	t.Helper()
 	pages, err := console.New(d, console.WithResults(), console.WithActions(func(*http.Request) (string, error) { return "ann", nil }))

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// killed runs a statement on c, tells the server to end the session of c, and returns the
-// error of the statement.
+// killed runs a statement on c, tells the server to end the session of c, and returns the error of
+// the statement.
 func killed(t testing.TB, db *sql.DB, c *sql.Conn, id, kill, statement string) error {
 	t.Helper()
 	n := number(t, c, id)
@@ -44,15 +44,16 @@ func number(t testing.TB, db interface {
 	return n
 }
 
-// whileAsking calls a function again and again while a statement is running,
-// and returns the error of the statement.
+// whileAsking calls a function again and again while a statement is running, and returns the error
+// of the statement.
 func whileAsking(t testing.TB, db *sql.DB, do func(), statement string) error {
 	t.Helper()
 	c := conn(t, db)
 	return meanwhile(do, func() error { return fails(t, c, statement) })
 }
 
-// meanwhile calls a function again and again while a call is running, and returns the error of the call.
+// meanwhile calls a function again and again while a call is running, and returns the error of the
+// call.
 func meanwhile(do func(), call func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()

@@ -87,7 +87,8 @@ func TestStripeErrors(t *testing.T) {
 	}.check(t)
 }
 
-// newSQSClient returns a client with the SDK's default attempts and retry quota, but without its pauses of several seconds.
+// newSQSClient returns a client with the SDK's default attempts and retry quota, but without its
+// pauses of several seconds.
 func newSQSClient(s *httptest.Server) *sqs.Client {
 	return sqs.New(sqs.Options{
 		Region:       "local",

@@ -17,8 +17,8 @@ import (
 
 var lastRelease = baselines[len(baselines)-1]
 
-// mainModuleOnly is what users build if they upgrade the main module and keep the last release of all others. Most of those
-// modules import the main module's internal packages.
+// mainModuleOnly is what users build if they upgrade the main module and keep the last release of
+// all others. Most of those modules import the main module's internal packages.
 var mainModuleOnly = &version{commit: "main_module_only", otherModulesFrom: lastRelease}
 
 func TestModulesOfTheLastReleaseCompileWithTheMainModule(t *testing.T) {
@@ -30,8 +30,8 @@ func TestModulesOfTheLastReleaseCompileWithTheMainModule(t *testing.T) {
 	mainModuleOnly.goBuild(t, args...)
 }
 
-// Besides the drivers, the scenarios cover the gateway, the codecs, and the adapters for gRPC, Connect, MCP, Watermill, River,
-// and Asynq.
+// Besides the drivers, the scenarios cover the gateway, the codecs, and the adapters for gRPC,
+// Connect, MCP, Watermill, River, and Asynq.
 func TestModulesOfTheLastReleaseReplayRequestsWithTheMainModule(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, []testenv.Name{testenv.SQLite, testenv.Mongo, testenv.DynamoDB}, func(t *testing.T, store testenv.Name) {
@@ -53,8 +53,8 @@ func TestModulesOfTheLastReleaseReplayRequestsWithTheMainModule(t *testing.T) {
 	})
 }
 
-// overlayOfOtherModules returns the path of a file for the go command's -overlay flag, which replaces the checkout's released
-// modules with those of v, except for the main module.
+// overlayOfOtherModules returns the path of a file for the go command's -overlay flag, which
+// replaces the checkout's released modules with those of v, except for the main module.
 func overlayOfOtherModules(t *testing.T, v *version) string {
 	t.Helper()
 	root, released := checkout.source(t), filesAt(t, v)
@@ -85,7 +85,8 @@ func splitPaths(list string) []string { return strings.Split(strings.TrimSuffix(
 
 var notReleased = regexp.MustCompile(`^(examples|integration|tools)(/|$)`)
 
-// otherModules returns the folders of the released modules among the files, except for the main module.
+// otherModules returns the folders of the released modules among the files, except for the main
+// module.
 func otherModules(files []string) (dirs []string) {
 	for _, file := range files {
 		if dir, ok := strings.CutSuffix(file, "/go.mod"); ok && !notReleased.MatchString(dir) {
@@ -95,8 +96,8 @@ func otherModules(files []string) (dirs []string) {
 	return dirs
 }
 
-// sourcesOfModules returns the files that belong to one of the modules. It leaves out go.mod and go.sum, so that all versions are
-// built with the same libraries.
+// sourcesOfModules returns the files that belong to one of the modules. It leaves out go.mod and
+// go.sum, so that all versions are built with the same libraries.
 func sourcesOfModules(files, modules []string) (sources []string) {
 	allModules := otherModules(files)
 	for _, file := range files {

@@ -31,8 +31,9 @@ var (
 	emulatorUser atomic.Pointer[testing.T] // may need a second place
 )
 
-// reserveEmulator keeps other tests off the emulator until t ends. It serves one request at a time, so with several tests,
-// requests time out, and their retries pile up in the proxy until that runs out of file descriptors.
+// reserveEmulator keeps other tests off the emulator until t ends. It serves one request at a time,
+// so with several tests, requests time out, and their retries pile up in the proxy until that runs
+// out of file descriptors.
 func reserveEmulator(t *testing.T) {
 	t.Helper()
 	if emulatorUser.Load() != t {

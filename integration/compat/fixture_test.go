@@ -89,7 +89,8 @@ func dump(t *testing.T, v *version, place allstores.Place) *fixture {
 	return f
 }
 
-// restore fills an empty store. It changes only the times of the records, so that they have the same age in each run.
+// restore fills an empty store. It changes only the times of the records, so that they have the
+// same age in each run.
 func (f *fixture) restore(t *testing.T, place allstores.Place) {
 	t.Helper()
 	shift := time.Since(f.Written) - age

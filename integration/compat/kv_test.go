@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
-// kv is the name of a store of package idemkv, and what its place has instead of the name of a SQL driver. Its backend is
-// a table in a SQLite file.
+// kv is the name of a store of package idemkv, and what its place has instead of the name of a SQL
+// driver. Its backend is a table in a SQLite file.
 const kv = "kv"
 
 func newKVPlace(t *testing.T) allstores.Place {
@@ -44,7 +44,8 @@ func dumpKV(t *testing.T, place allstores.Place) map[string]string {
 	return pairs
 }
 
-// restoreKV leaves the times in the records as they are, and sets the clock of the store back instead.
+// restoreKV leaves the times in the records as they are, and sets the clock of the store back
+// instead.
 func restoreKV(t *testing.T, place allstores.Place, pairs map[string]string, shift time.Duration) {
 	t.Helper()
 	tx := backendOf(t, place).MustBegin()

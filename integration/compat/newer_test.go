@@ -34,7 +34,8 @@ func baseline(commit string) *version {
 	return baselines[slices.IndexFunc(baselines, func(v *version) bool { return v.commit == commit })]
 }
 
-// After a rollback of a deployment, the release gives the answers that it gives for its own records.
+// After a rollback of a deployment, the release gives the answers that it gives for its own
+// records.
 func TestReleaseFinishesThePayoutsAndFallbacksOfTheCheckout(t *testing.T) {
 	t.Parallel()
 	release := baseline("5e5d2ed")
@@ -55,7 +56,8 @@ func TestReleaseFinishesThePayoutsAndFallbacksOfTheCheckout(t *testing.T) {
 	})
 }
 
-// The release merges equal scopes, so it cannot answer those requests that the checkout has run. All other keys are the same.
+// The release merges equal scopes, so it cannot answer those requests that the checkout has run.
+// All other keys are the same.
 func TestInheritedAndFormerKeysRunOnceBesideTheRelease(t *testing.T) {
 	t.Parallel()
 	release := baseline("5e5d2ed")

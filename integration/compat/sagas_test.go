@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// A step's stored failure identifies the errors that it wrapped by a hash of their messages, so rewording an exported error can
-// change what errors.Is finds in a failure that an earlier release stored.
+// A step's stored failure identifies the errors that it wrapped by a hash of their messages, so
+// rewording an exported error can change what errors.Is finds in a failure that an earlier release
+// stored.
 func TestUnfinishedSagasTakeTheSamePathAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	release := baseline("b1f3d32b")

@@ -20,7 +20,8 @@ func TestEventsOfAProgramWhosePoolChoosesTheTenantAreSent(t *testing.T) {
 // endOfSharing matches the line that a store logs once if a hook reads contexts.
 var endOfSharing = regexp.MustCompile(`\A.* INFO idem: a hook of the store's client .*\n`)
 
-// printsTheSame runs a program on PostgreSQL, with the release that it was written for and with the checkout.
+// printsTheSame runs a program on PostgreSQL, with the release that it was written for and with the
+// checkout.
 func printsTheSame(t *testing.T, file string, origin *version, want string) {
 	t.Helper()
 	url := testenv.Backend(t, testenv.Postgres)

@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
-// toolchains are the versions of Go on either side of the change that made json.RawMessage an alias. The go command downloads
-// the ones that are missing.
+// toolchains are the versions of Go on either side of the change that made json.RawMessage an
+// alias. The go command downloads the ones that are missing.
 var toolchains = []string{"go1.26.8", "go1.27.3"}
 
 func TestRawJSONOfAReleaseIsReadWithEveryToolchain(t *testing.T) {

@@ -49,8 +49,8 @@ var (
 
 type work = func(context.Context) error
 
-// transport passes one request with a new key to fn, as a call of op, and describes everything that its sender sees. If fn
-// succeeds, the handler responds with "paid".
+// transport passes one request with a new key to fn, as a call of op, and describes everything that
+// its sender sees. If fn succeeds, the handler responds with "paid".
 type transport func(t *testing.T, op *idem.Operation, fn work) string
 
 // eachTransport runs test for every way into a handler.
@@ -98,7 +98,8 @@ func newOperation(t *testing.T, store driver.Driver) *idem.Operation {
 	return op
 }
 
-// openDynamoDB returns a store, and a function that makes its transaction fail a condition with the given error.
+// openDynamoDB returns a store, and a function that makes its transaction fail a condition with the
+// given error.
 func openDynamoDB(t *testing.T) (store driver.Driver, failCondition func(error) work) {
 	t.Helper()
 	proxy := dynamo.NewProxy(t)
@@ -162,8 +163,8 @@ func TestFailedConditionReachesTheRendererIfTheHandlerCannotReturnErrors(t *test
 	}
 }
 
-// checkFailedCommit compares each transport's response with testdata/failed-commits.txt, which was recorded before transports
-// knew about declined commits. fn receives the number of its run.
+// checkFailedCommit compares each transport's response with testdata/failed-commits.txt, which was
+// recorded before transports knew about declined commits. fn receives the number of its run.
 func checkFailedCommit(t *testing.T, fault string, op *idem.Operation, fn func(ctx context.Context, run int) error) {
 	t.Helper()
 	recorded, err := os.ReadFile("testdata/failed-commits.txt")

@@ -64,8 +64,8 @@ func checkHistories(t *testing.T, proxy *dynamo.Proxy) {
 			return aws.Credentials{AccessKeyID: "test", SecretAccessKey: "test"}, nil
 		}),
 		Retryer: retry.NewStandard(func(o *retry.StandardOptions) {
-			// This many faults could exhaust the retry quota, and the remaining histories would then test few retries.
-			// The driver's own tests cover an exhausted quota.
+			// This many faults could exhaust the retry quota, and the remaining histories would
+			// then test few retries. The driver's own tests cover an exhausted quota.
 			o.RateLimiter = ratelimit.None
 			o.Backoff = retry.BackoffDelayerFunc(func(int, error) (time.Duration, error) { return time.Millisecond, nil })
 		}),

@@ -115,7 +115,8 @@ func deliver(t *testing.T, op *idem.Operation, fn work) reply {
 	return reply{status: d.Action.String(), unknown: errors.Is(d.Err, idem.ErrOutcomeUnknown), replayed: errors.As(d.Err, new(*idem.ReplayedError))}
 }
 
-// callTool returns a client of a tool. If declinesInResult is true, the tool answers errDeclined with a result that only sets IsError.
+// callTool returns a client of a tool. If declinesInResult is true, the tool answers errDeclined
+// with a result that only sets IsError.
 func callTool(declinesInResult bool) client {
 	return func(t *testing.T, op *idem.Operation, fn work) reply {
 		t.Helper()

@@ -19,7 +19,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// failAfterCommit sends a request whose handler fails after its commit. Any later call is that request's retry.
+// failAfterCommit sends a request whose handler fails after its commit. Any later call is that
+// request's retry.
 func failAfterCommit(t *testing.T, op *idem.Operation, book orderBook) *httptest.ResponseRecorder {
 	t.Helper()
 	return overRoute(plain)(t, op, protection(mustOf(t), op), func(ctx context.Context) error {

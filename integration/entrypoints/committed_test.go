@@ -31,8 +31,9 @@ type commitExpectation struct {
 	afterLostReply string // the first delivery, if the handler's retry loop misses the reply to its commit
 	redelivery     string
 
-	// givesUpAfterLostReply marks the exception that keep-your-transaction.md describes. Enlist's error is an ErrConfig, so the
-	// message becomes a dead letter, although it was paid. The test then sends it again, as an operator would.
+	// givesUpAfterLostReply marks the exception that keep-your-transaction.md describes. Enlist's
+	// error is an ErrConfig, so the message becomes a dead letter, although it was paid. The test
+	// then sends it again, as an operator would.
 	givesUpAfterLostReply bool
 }
 
@@ -56,8 +57,8 @@ type committingTransport struct {
 	want commitExpectation
 }
 
-// committingTransports has every transport that can use Enlist. Kafka, NATS, RabbitMQ, and Redis Streams only carry out the decision of
-// a queue handler, so that row stands for them.
+// committingTransports has every transport that can use Enlist. Kafka, NATS, RabbitMQ, and Redis
+// Streams only carry out the decision of a queue handler, so that row stands for them.
 func committingTransports() map[string]committingTransport {
 	const retryLater = "500 failed, Retry-After"
 	rpcExpectation := commitExpectation{afterFailure: "DeadlineExceeded", afterLostReply: "Unavailable INTERRUPTED", redelivery: "AlreadyExists RESPONSE_OMITTED"}
@@ -124,7 +125,8 @@ func TestEverySenderKeepsItsKeyAndStopsAfterACommitWithoutAResult(t *testing.T) 
 	}
 }
 
-// newEnlistingProcess returns an operation that shares only the database with the others. Its lease never ends by itself.
+// newEnlistingProcess returns an operation that shares only the database with the others. Its lease
+// never ends by itself.
 func newEnlistingProcess(t *testing.T, book orderBook) *idem.Operation {
 	t.Helper()
 	op, err := idem.New("orders", book.store, idem.AtLeastOnce, idem.WithOwnTransaction(),
@@ -133,7 +135,8 @@ func newEnlistingProcess(t *testing.T, book orderBook) *idem.Operation {
 	return op
 }
 
-// deliverUntilCommit makes the first delivery, whose handler commits an order and then ends in the given way.
+// deliverUntilCommit makes the first delivery, whose handler commits an order and then ends in the
+// given way.
 func deliverUntilCommit(t *testing.T, send sender, book orderBook, ending commitEnding) receipt {
 	t.Helper()
 	op := newEnlistingProcess(t, book)

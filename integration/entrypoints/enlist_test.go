@@ -27,7 +27,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgin"
 )
 
-// ownContextRoutes pass the router's own context to the work, which doesn't lead to the request's context.
+// ownContextRoutes pass the router's own context to the work, which doesn't lead to the request's
+// context.
 var ownContextRoutes = map[string]route{
 	"gin's own context": func(protect middleware, fn work) http.Handler {
 		app := gin.New()
@@ -62,7 +63,8 @@ func newOrderBook(tb testing.TB) orderBook {
 
 // add inserts an order in an enlisted transaction, and commits unless beforeCommit fails.
 func (b orderBook) add(ctx context.Context, beforeCommit work) error {
-	// The timeout hides the type of a router's context. database/sql must not watch that context, because routers reuse it.
+	// The timeout hides the type of a router's context. database/sql must not watch that context,
+	// because routers reuse it.
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	tx, err := b.store.DB().Beginx()

@@ -50,7 +50,8 @@ type (
 	middleware = func(http.Handler) http.Handler
 	// route returns a handler that does the work behind the middleware.
 	route func(protect middleware, fn work) http.Handler
-	// rpc returns a client whose calls lead to fn as a call of op. It returns a replayed failure as an *idem.ReplayedError.
+	// rpc returns a client whose calls lead to fn as a call of op. It returns a replayed failure as
+	// an *idem.ReplayedError.
 	rpc func(must func(error), op *idem.Operation, fn work) (call func(context.Context) error)
 )
 
@@ -148,7 +149,8 @@ func newRequest() *http.Request {
 	return r
 }
 
-// declinedAs returns a router's own error in place of errDeclined, which the router would answer with 500.
+// declinedAs returns a router's own error in place of errDeclined, which the router would answer
+// with 500.
 func declinedAs(own, err error) error {
 	if errors.Is(err, errDeclined) {
 		return own

@@ -17,8 +17,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// withMistakes is the environment variable that makes the test of the right programs explore the faulty ones. Explore then fails, so
-// that needs a process of its own.
+// withMistakes is the environment variable that makes the test of the right programs explore the
+// faulty ones. Explore then fails, so that needs a process of its own.
 const withMistakes = "IDEM_TEST_MISTAKES"
 
 func TestMain(m *testing.M) {
@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// programsByGuarantee returns the programs' names. Those with the same guarantee are adjacent, so a sample that skips one
-// behind a door tries the next.
+// programsByGuarantee returns the programs' names. Those with the same guarantee are adjacent, so a
+// sample that skips one behind a door tries the next.
 func programsByGuarantee() []string {
 	return slices.SortedFunc(maps.Keys(programs), func(a, b string) int {
 		return cmp.Or(cmp.Compare(programs[a].guarantee, programs[b].guarantee), cmp.Compare(a, b))
@@ -82,11 +82,13 @@ func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
 	}
 }
 
-// maxExplorations limits how often a program is explored behind one door. Explore gives a server one second to notice that its
-// client has left. If the machine stalls for longer, a schedule with a cancellation runs without it, and may end differently.
+// maxExplorations limits how often a program is explored behind one door. Explore gives a server
+// one second to notice that its client has left. If the machine stalls for longer, a schedule with
+// a cancellation runs without it, and may end differently.
 const maxExplorations = 4
 
-// differOnlyInCancels reports whether two lists of schedules differ, but are equal without those that cancel the caller.
+// differOnlyInCancels reports whether two lists of schedules differ, but are equal without those
+// that cancel the caller.
 func differOnlyInCancels(a, b []string) bool {
 	withoutCancels := func(schedules []string) []string {
 		return slices.DeleteFunc(slices.Clone(schedules), func(s string) bool { return strings.HasPrefix(s, "cancel") })
@@ -96,8 +98,8 @@ func differOnlyInCancels(a, b []string) bool {
 
 var result = regexp.MustCompile(`--- (PASS|FAIL): [^/ ]+/[^/ ]+/[^/ ]+/?(\S*) `)
 
-// exploreFaulty returns what Explore prints for a faulty program, and for each schedule whether it fails. The name ""
-// stands for the whole test.
+// exploreFaulty returns what Explore prints for a faulty program, and for each schedule whether it
+// fails. The name "" stands for the whole test.
 func exploreFaulty(t *testing.T, program, door string) (output string, failed map[string]bool) {
 	t.Helper()
 	only := strings.ReplaceAll("^TestRightProgramPassesBehindEveryDoor$/^"+program+"$/^"+door+"$", " ", "_")
@@ -112,11 +114,13 @@ func exploreFaulty(t *testing.T, program, door string) (output string, failed ma
 	return string(printed), failed
 }
 
-// failures returns the schedules that have failed, without those that mean something else behind the door. Fiber
-// cancels no handler, a consumer cancels every handler, and a broker never abandons a message.
+// failures returns the schedules that have failed, without those that mean something else behind
+// the door. Fiber cancels no handler, a consumer cancels every handler, and a broker never abandons
+// a message.
 //
-// It also leaves out a caller that leaves just after the commit. Whether the engine still hears of that commit, and runs
-// the functions of AfterCommit before the process ends, depends on the speed of the machine.
+// It also leaves out a caller that leaves just after the commit. Whether the engine still hears of
+// that commit, and runs the functions of AfterCommit before the process ends, depends on the speed
+// of the machine.
 func failures(failed map[string]bool, door string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(failed)), func(schedule string) bool {
 		return !failed[schedule] || strings.HasPrefix(schedule, "cancel_after_commit") ||

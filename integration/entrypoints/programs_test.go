@@ -155,7 +155,8 @@ var programs = map[string]program{
 	},
 }
 
-// quietOperation creates an operation on the process's store that logs nothing, unless opts has a logger.
+// quietOperation creates an operation on the process's store that logs nothing, unless opts has a
+// logger.
 func quietOperation(p *idemtest.Process, alias idem.Alias, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
 	quiet := idem.WithLogger(slog.New(slog.DiscardHandler))
 	op, err := idem.New(alias, p.Store(), g, append([]idem.OperationOption{quiet}, opts...)...)

@@ -85,7 +85,8 @@ func (o *observation) checkRetry(t *testing.T) {
 	}
 }
 
-// checkFirstAnswer checks the 500 of idemhttp, which must not let a client take an open payment for a declined one.
+// checkFirstAnswer checks the 500 of idemhttp, which must not let a client take an open payment for
+// a declined one.
 func (o *observation) checkFirstAnswer(t *testing.T, e ending) {
 	t.Helper()
 	if o.first.problem.Status != http.StatusInternalServerError {

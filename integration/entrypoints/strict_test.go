@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Of the differences that the comment of idem.NewOperation lists, the table has one: an error that the program has not declared.
+// Of the differences that the comment of idem.NewOperation lists, the table has one: an error that
+// the program has not declared.
 func TestStrictDiffersOnlyInUndeclaredErrors(t *testing.T) {
 	t.Parallel()
 	eachCell(t, func(t *testing.T, endingName string, c cell) {

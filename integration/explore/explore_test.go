@@ -71,7 +71,8 @@ type stack struct {
 	entry   entryPoint
 }
 
-// eachStack tests each library on one server and entry point, and under `make test-all`, on all of them.
+// eachStack tests each library on one server and entry point, and under `make test-all`, on all of
+// them.
 func eachStack(t *testing.T, test func(*testing.T, stack)) {
 	t.Helper()
 	for i, l := range libraries {

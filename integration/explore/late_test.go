@@ -72,7 +72,8 @@ func openDynamoDB(t *testing.T) driver.Driver {
 	return store
 }
 
-// lateProgram has effects that may repeat, so that Explore passes it even if its settings are wrong, and tries every schedule.
+// lateProgram has effects that may repeat, so that Explore passes it even if its settings are
+// wrong, and tries every schedule.
 type lateProgram struct {
 	name      string
 	guarantee idem.Guarantee
@@ -121,7 +122,8 @@ func nestingAWrite(p *idemtest.Process) func(context.Context, string) (string, e
 	}
 }
 
-// endings returns how each schedule ended, in order. Each schedule has a new key, so the store doesn't need to be emptied.
+// endings returns how each schedule ended, in order. Each schedule has a new key, so the store
+// doesn't need to be emptied.
 func (l lateProgram) endings(t *testing.T, opts ...idemtest.Option) (all []idemtest.End) {
 	t.Helper()
 	key := testenv.UniqueName()

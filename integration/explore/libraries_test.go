@@ -43,7 +43,8 @@ type library struct {
 	open func(*testing.T, database) (driver.Driver, func(*idemtest.Process) beginFunc)
 }
 
-// The first server of each library is the one that every run tests, so they're spread over the databases.
+// The first server of each library is the one that every run tests, so they're spread over the
+// databases.
 var libraries = []library{
 	{"sql", []server{postgresOnPq, postgresOnPgx, mySQL, mariaDB, sqlite}, onView(standard)},
 	{"sqlx", []server{mariaDB, postgresOnPgx, postgresOnPq, mySQL, sqlite}, onView(withSqlx)},

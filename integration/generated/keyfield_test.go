@@ -22,7 +22,8 @@ import (
 
 const unaryCall = testpb.TestService_UnaryCall_FullMethodName
 
-// describedService pays through gRPC's test service, because WithKeyField needs a method from a proto file.
+// describedService pays through gRPC's test service, because WithKeyField needs a method from a
+// proto file.
 type describedService struct {
 	testpb.UnimplementedTestServiceServer
 	bank *bank

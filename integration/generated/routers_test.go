@@ -19,8 +19,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgin"
 )
 
-// Each of these functions returns what the guide's examples assume for a router: middleware that keeps the
-// customer in the router's context, and a protect that finds it there.
+// Each of these functions returns what the guide's examples assume for a router: middleware that
+// keeps the customer in the router's context, and a protect that finds it there.
 
 func forGin(t *testing.T, b *bank) (logIn gin.HandlerFunc, protect middleware) {
 	t.Helper()

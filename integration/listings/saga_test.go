@@ -89,7 +89,8 @@ func startSaga(ctx context.Context, t *testing.T, store driver.Driver, provider 
 	return payOutOnce
 }
 
-// If Resume came first, it would give up on the call by itself, so this service restarts without it.
+// If Resume came first, it would give up on the call by itself, so this service restarts without
+// it.
 func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 	t.Parallel()
 	wantListings(t, "use-steps.md", "saga_test.go", "func payOut(", `idem.New("payouts"`)

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// These tests show why the steps in upgrading.md for refund keys and complaints about parameters have their conditions.
+// These tests show why the steps in upgrading.md for refund keys and complaints about parameters
+// have their conditions.
 
 const pastTheGuidesRetention = 31 * 24 * time.Hour
 

@@ -1,5 +1,6 @@
-// Package mongocluster runs a MongoDB replica set or sharded cluster as child processes, for scripts/services and for tests
-// that kill servers. It sends the commands for the setup itself, because packages of MongoDB often come without a shell.
+// Package mongocluster runs a MongoDB replica set or sharded cluster as child processes, for
+// scripts/services and for tests that kill servers. It sends the commands for the setup itself,
+// because packages of MongoDB often come without a shell.
 package mongocluster
 
 import (
@@ -40,8 +41,8 @@ type Cluster struct {
 	catalog *ReplicaSet // the config server of a sharded cluster
 }
 
-// Start starts the servers, and returns when they accept writes. The context limits only the start. Call [Cluster.Stop] to
-// end the servers.
+// Start starts the servers, and returns when they accept writes. The context limits only the start.
+// Call [Cluster.Stop] to end the servers.
 func Start(ctx context.Context, config Config) (*Cluster, error) {
 	cluster := plan(config)
 

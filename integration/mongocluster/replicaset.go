@@ -97,7 +97,8 @@ func (r *ReplicaSet) initiate(ctx context.Context) error {
 	return err
 }
 
-// Primary waits until one of the running members is the primary and the others are secondaries, and returns the primary.
+// Primary waits until one of the running members is the primary and the others are secondaries, and
+// returns the primary.
 func (r *ReplicaSet) Primary(ctx context.Context) (*Server, error) {
 	var primary *Server
 

@@ -21,7 +21,8 @@ const loopback = "127.0.0.1"
 
 var errEnded = errors.New("the server has ended")
 
-// Server is one mongod or mongos. Start and Kill must not be called concurrently with other methods.
+// Server is one mongod or mongos. Start and Kill must not be called concurrently with other
+// methods.
 type Server struct {
 	Address string // host:port
 

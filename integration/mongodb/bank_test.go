@@ -32,7 +32,8 @@ const (
 	declinedReceipt = "declined"
 )
 
-// bank makes ExactlyOnce transfers between accounts, and sends an AtMostOnce letter for some of them.
+// bank makes ExactlyOnce transfers between accounts, and sends an AtMostOnce letter for some of
+// them.
 type bank struct {
 	t         *testing.T
 	db        *mongo.Database
@@ -178,7 +179,8 @@ func (b *bank) race(tr *transfer) {
 	all.Wait()
 }
 
-// retry repeats a call until it succeeds. No fault may cause an error that tells a client to give up.
+// retry repeats a call until it succeeds. No fault may cause an error that tells a client to give
+// up.
 func (b *bank) retry(key string, call func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(b.t.Context(), patience)
 	defer cancel()

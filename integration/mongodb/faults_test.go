@@ -12,8 +12,9 @@ import (
 	"github.com/idem-go/idem/integration/mongocluster"
 )
 
-// fault is something that happens to a cluster. Its function finds the victim, calls busy, which returns when calls are
-// running, and causes the fault. It returns when the cluster is whole again, with an error if the fault did not happen.
+// fault is something that happens to a cluster. Its function finds the victim, calls busy, which
+// returns when calls are running, and causes the fault. It returns when the cluster is whole again,
+// with an error if the fault did not happen.
 type fault struct {
 	name  string
 	cause func(ctx context.Context, busy func()) error

@@ -91,8 +91,8 @@ type victim struct {
 	killedAt string
 }
 
-// killAtEveryPoint kills each process one point later than the one before, until one survives. Each payment has its own key,
-// which starts with that of template.
+// killAtEveryPoint kills each process one point later than the one before, until one survives. Each
+// payment has its own key, which starts with that of template.
 func killAtEveryPoint(t *testing.T, template payment) (victims []victim, survivor payment) {
 	t.Helper()
 
@@ -107,8 +107,8 @@ func killAtEveryPoint(t *testing.T, template payment) (victims []victim, survivo
 		}
 		victims = append(victims, victim{p, points[n-1]})
 
-		// If a slow server has made a call begin a second transaction, the points have shifted, and the next process is killed
-		// at the same number.
+		// If a slow server has made a call begin a second transaction, the points have shifted, and
+		// the next process is killed at the same number.
 		if beganAgain := n > 1 && points[1] != "before the function"; !beganAgain {
 			n++
 		}
@@ -130,7 +130,8 @@ func pointsOf(victims []victim) (points []string) {
 func TestRetryAfterAKilledProcessLeavesOneEffectOrOneDecline(t *testing.T) {
 	t.Parallel()
 
-	// The retries wait for the server to end the transactions of the dead, and their own must outlast a stall.
+	// The retries wait for the server to end the transactions of the dead, and their own must
+	// outlast a stall.
 	url := startCluster(t, testenv.Size(0, 2), 1, "--setParameter=transactionLifetimeLimitSeconds=20").URL()
 	db := mongotest.Connect(t, url)
 	mongotest.Store(t, db, "records")
@@ -140,7 +141,8 @@ func TestRetryAfterAKilledProcessLeavesOneEffectOrOneDecline(t *testing.T) {
 
 	url += "#records"
 
-	// All processes are killed before any retry, so that the test waits for their transactions only once.
+	// All processes are killed before any retry, so that the test waits for their transactions only
+	// once.
 	paying, _ := killAtEveryPoint(t, payment{URL: url, Key: "paying-"})
 	declining, toldDeclined := killAtEveryPoint(t, payment{URL: url, Key: "declining-", NeedsDeposit: true})
 	t.Logf("killed at %q, and during a decline at %q", pointsOf(paying), pointsOf(declining))
@@ -165,7 +167,8 @@ func TestRetryAfterAKilledProcessLeavesOneEffectOrOneDecline(t *testing.T) {
 		wantEntries(v, 1)
 	}
 
-	// The funds arrive. A retry may pay if the decline wasn't stored, but not if a caller received it.
+	// The funds arrive. A retry may pay if the decline wasn't stored, but not if a caller received
+	// it.
 	for _, v := range append(declining, victim{toldDeclined, "nowhere"}) {
 		testenv.Must(t, testenv.ErrorOf(deposits.InsertOne(t.Context(), bson.M{"key": v.Key})))
 

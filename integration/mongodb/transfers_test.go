@@ -63,7 +63,8 @@ func TestEveryTransferHappensOnceThroughFaultsOfShards(t *testing.T) {
 	b.audit()
 }
 
-// runThrough makes all transfers: the first share of them without a fault, and one share during each fault.
+// runThrough makes all transfers: the first share of them without a fault, and one share during
+// each fault.
 func (b *bank) runThrough(faults []fault) {
 	share := len(b.transfers) / (len(faults) + 1)
 	if share <= 2*atOnce {
@@ -105,7 +106,8 @@ func (b *bank) runDuring(f fault, transfers []transfer) {
 	b.t.Logf("%s: over after %v and %d of %d transfers", f.name, time.Since(began).Round(time.Millisecond), b.finished.Load()-before, len(transfers))
 }
 
-// run lets all clients race for each of the transfers. It calls busy when the first ones have ended and others are running.
+// run lets all clients race for each of the transfers. It calls busy when the first ones have ended
+// and others are running.
 func (b *bank) run(transfers []transfer, busy func()) {
 	var running sync.WaitGroup
 

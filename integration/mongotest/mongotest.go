@@ -1,5 +1,5 @@
-// Package mongotest opens MongoDB stores for tests. It is not a part of internal/testenv, because the main module does not
-// require the client.
+// Package mongotest opens MongoDB stores for tests. It is not a part of internal/testenv, because
+// the main module does not require the client.
 package mongotest
 
 import (

@@ -29,7 +29,8 @@ func everyRoute(t *testing.T, test func(t *testing.T, config string, atMostOnce 
 	}
 }
 
-// booking runs a service that books each payment, and then calls end with the number of the booking.
+// booking runs a service that books each payment, and then calls end with the number of the
+// booking.
 func booking(t *testing.T, end func(w http.ResponseWriter, number int32)) string {
 	t.Helper()
 	var bookings atomic.Int32

@@ -16,7 +16,8 @@ const (
 	payment          = `{"amount":500}`
 )
 
-// A connection that nginx closes keeps its port for a minute, so one connection per request would use up the ports.
+// A connection that nginx closes keeps its port for a minute, so one connection per request would
+// use up the ports.
 func TestNginxReusesItsConnectionToTheGateway(t *testing.T) {
 	t.Parallel()
 	address := login(t, service(t, func(w http.ResponseWriter, r *http.Request) {
@@ -37,7 +38,8 @@ func TestNginxReusesItsConnectionToTheGateway(t *testing.T) {
 
 func TestOnlyAWebSocketIsForwardedAsAnUpgrade(t *testing.T) {
 	t.Parallel()
-	// A Node.js server with WebSockets passes every upgrade to its WebSocket code, which rejects a POST.
+	// A Node.js server with WebSockets passes every upgrade to its WebSocket code, which rejects a
+	// POST.
 	instance := service(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Upgrade") != "" {
 			w.WriteHeader(http.StatusMethodNotAllowed)

@@ -42,7 +42,8 @@ type loggedRequest struct {
 	Status string    `json:"status"`
 }
 
-// firstLoggedRequest waits for the first line of the log, which nginx writes after it sends the response.
+// firstLoggedRequest waits for the first line of the log, which nginx writes after it sends the
+// response.
 func firstLoggedRequest(t *testing.T, path string) loggedRequest {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {

@@ -14,8 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// wholeGuide runs the service behind all that the guide configures: nginx, the gateway, and nginx again.
-// It returns the address for clients.
+// wholeGuide runs the service behind all that the guide configures: nginx, the gateway, and nginx
+// again. It returns the address for clients.
 func wholeGuide(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	instance := service(t, h)

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// limitedLogin is like login, but adds the guide's limit on concurrent requests, with a single slot.
+// limitedLogin is like login, but adds the guide's limit on concurrent requests, with a single
+// slot.
 func limitedLogin(t *testing.T, gateway string) string {
 	t.Helper()
 	const serverHeading, locationHeading = "# In your server block:\n", "# In each location that leads to the gateway:\n"
@@ -58,7 +59,8 @@ func newKeyedService(t *testing.T) *keyedService {
 	return s
 }
 
-// startSlow sends a request that the service holds, and returns when it arrives. The client leaves when ctx is done.
+// startSlow sends a request that the service holds, and returns when it arrives. The client leaves
+// when ctx is done.
 func (s *keyedService) startSlow(ctx context.Context, t *testing.T, method, address string) (clientReturned <-chan struct{}) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+address+"/payments", http.NoBody)

@@ -68,7 +68,8 @@ func inEachSetUp(t *testing.T, test func(*testing.T, crossing)) {
 func (s setUp) start(t *testing.T, c client, g idem.Guarantee) crossing {
 	t.Helper()
 	leased := g != idem.ExactlyOnce
-	// A statement about a lease commits, so only an answer stops it. The pooler needs room for the question.
+	// A statement about a lease commits, so only an answer stops it. The pooler needs room for the
+	// question.
 	p := c.start(t, siteOptions{pooler: s.pooler, roomyPooler: leased})
 
 	var opts []idem.OperationOption
@@ -90,7 +91,8 @@ func (s setUp) start(t *testing.T, c client, g idem.Guarantee) crossing {
 
 func (x crossing) leased() bool { return x.op.Guarantee() != idem.ExactlyOnce }
 
-// beginDump starts a pg_dump of the site. It keeps its locks until the test ends, because nobody reads the rest of its output.
+// beginDump starts a pg_dump of the site. It keeps its locks until the test ends, because nobody
+// reads the rest of its output.
 func beginDump(t *testing.T, s *site) {
 	t.Helper()
 	testenv.NeedProgram(t, "pg_dump")
@@ -132,7 +134,8 @@ func TestCallSucceedsIfAllConnectionsDie(t *testing.T) {
 			die()
 		}
 
-		// Without the watchdog, a transaction fails and a leased outcome stays unrecorded, so this deadline only ends a failing test.
+		// Without the watchdog, a transaction fails and a leased outcome stays unrecorded, so this
+		// deadline only ends a failing test.
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		var effects int
@@ -206,7 +209,8 @@ func TestCallersThatLeaveALockedTableBlockNoKeyAndTransactionsFreeThePool(t *tes
 			var err error
 			poll(t, func() bool {
 				err = idem.Do(t.Context(), strconv.Itoa(i), func(context.Context) error { return nil }, idem.On(x.op))
-				// MySQL runs the claim of a client that has gone when it gets the lock, and only then rolls its transaction back.
+				// MySQL runs the claim of a client that has gone when it gets the lock, and only
+				// then rolls its transaction back.
 				rollingBack := !x.leased() && !x.site.postgres && errors.Is(err, idem.ErrInProgress)
 				return !rollingBack
 			})
@@ -215,8 +219,9 @@ func TestCallersThatLeaveALockedTableBlockNoKeyAndTransactionsFreeThePool(t *tes
 	})
 }
 
-// The lease is kept only if the process gets to send its probes within a second, so no other test of the package runs beside this one.
-// TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie checks the same rule in simulated time, without real clients.
+// The lease is kept only if the process gets to send its probes within a second, so no other test
+// of the package runs beside this one. TestLeaseIsKeptEachTimeThatAllIdleConnectionsDie checks the
+// same rule in simulated time, without real clients.
 //
 //nolint:paralleltest,tparallel // see above
 func TestLeaseIsKeptIfManyConnectionsDie(t *testing.T) {

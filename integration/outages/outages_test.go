@@ -17,8 +17,8 @@ import (
 
 const poolSize = 4
 
-// long is how long most troubles last. The server has been asked twice by then. A slow machine may start its calls late, which
-// makes a case easier, and never fails it.
+// long is how long most troubles last. The server has been asked twice by then. A slow machine may
+// start its calls late, which makes a case easier, and never fails it.
 var long = time.Duration(testenv.Size(9, 50)) * time.Second
 
 // trouble is something that delays requests, and then goes away.
@@ -29,10 +29,11 @@ type trouble struct {
 	lasts   time.Duration
 	// begin begins the trouble, and returns what ends it.
 	begin func(*testing.T, *program) (end func())
-	// leavers is how many further callers leave while they wait. Each may cost a connection, as it does without idem.
+	// leavers is how many further callers leave while they wait. Each may cost a connection, as it
+	// does without idem.
 	leavers int
-	// lateDials is how many of idem's dials may outlast their session check, and so overlap the next check's extra connection.
-	// That takes a handshake that hangs for more than ten seconds.
+	// lateDials is how many of idem's dials may outlast their session check, and so overlap the
+	// next check's extra connection. That takes a handshake that hangs for more than ten seconds.
 	lateDials int
 }
 
@@ -89,7 +90,8 @@ type call func(ctx context.Context, key string) error
 
 func plainCalls(_ *testing.T, p *program) []call { return []call{p.plain} }
 
-// idemCalls returns a call for each guarantee. It fails if its function does not run once, or its outcome is not stored.
+// idemCalls returns a call for each guarantee. It fails if its function does not run once, or its
+// outcome is not stored.
 func idemCalls(t *testing.T, p *program) (calls []call) {
 	t.Helper()
 	for _, g := range []idem.Guarantee{idem.ExactlyOnce, idem.AtLeastOnce, idem.AtMostOnce} {

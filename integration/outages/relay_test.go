@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// relay forwards connections to a server. It can delay what clients send, and counts their connections.
+// relay forwards connections to a server. It can delay what clients send, and counts their
+// connections.
 type relay struct {
 	addr string
 

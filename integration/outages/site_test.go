@@ -29,7 +29,8 @@ type siteOptions struct {
 	connections int  // of the pool of go-redis or MongoDB; 0: poolSize
 }
 
-// site is the part of a SQL server that belongs to one program: a schema and a login on PostgreSQL, a database on MySQL.
+// site is the part of a SQL server that belongs to one program: a schema and a login on PostgreSQL,
+// a database on MySQL.
 type site struct {
 	name     string
 	postgres bool
@@ -257,14 +258,16 @@ func delayCommits(t *testing.T, p *program) (end func()) {
 	return func() { p.site.exec(t, "INSERT INTO SITE.done DEFAULT VALUES") }
 }
 
-// replaceLogin gives new connections another login than the open ones have, as rotating credentials do.
+// replaceLogin gives new connections another login than the open ones have, as rotating credentials
+// do.
 func replaceLogin(t *testing.T, p *program) {
 	t.Helper()
 	p.site.exec(t, "ALTER ROLE SITE_login RENAME TO SITE_former", "GRANT ALL ON ALL TABLES IN SCHEMA SITE TO SITE")
 	p.site.createLogin(t)
 }
 
-// loseStandby makes commits wait for a standby that does not exist. None of them may become visible meanwhile.
+// loseStandby makes commits wait for a standby that does not exist. None of them may become visible
+// meanwhile.
 func loseStandby(t *testing.T, p *program) (end func()) {
 	t.Helper()
 	s := p.site

@@ -28,11 +28,12 @@ import (
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
 
-// serverProcess is an environment variable that makes the test binary run a server, on the socket that
-// it inherits as file 3.
+// serverProcess is an environment variable that makes the test binary run a server, on the socket
+// that it inherits as file 3.
 const serverProcess testenv.Child[crashingServer] = "IDEM_TEST_SERVE"
 
-// crashingServer describes a server that kills itself the first time that it reaches a certain point.
+// crashingServer describes a server that kills itself the first time that it reaches a certain
+// point.
 type crashingServer struct {
 	Database  string         `json:"database"`
 	Guarantee idem.Guarantee `json:"guarantee"`

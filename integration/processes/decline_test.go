@@ -25,7 +25,8 @@ const (
 
 var errNoFunds = errors.New("insufficient funds")
 
-// transactionPointDriver reaches a point before and after the end of each transaction whose claim is granted.
+// transactionPointDriver reaches a point before and after the end of each transaction whose claim
+// is granted.
 type transactionPointDriver struct {
 	driver.Driver
 

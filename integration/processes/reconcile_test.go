@@ -18,9 +18,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// held returns an operation with PolicyHold. If the outcome of a key is
-// unknown, the operation reads the ledger to find out whether the card was
-// charged.
+// held returns an operation with PolicyHold. If the outcome of a key is unknown, the operation
+// reads the ledger to find out whether the card was charged.
 func held(d driver.Driver, ledger string, killAt killPoint) (*idem.Operation, error) {
 	return idem.New("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
 		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcileAfter(0), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {

@@ -38,8 +38,8 @@ func failure() error {
 	return fmt.Errorf("order 7: %w", errors.Join(declined, fmt.Errorf("ship: %w", stockError{"book"}), errFrozen))
 }
 
-// checkFailure returns an error if err does not contain all errors in
-// failure(), or has a different text.
+// checkFailure returns an error if err does not contain all errors in failure(), or has a different
+// text.
 func checkFailure(err error) error {
 	declined, ok := errors.AsType[*declinedError](err)
 	stock, ok2 := errors.AsType[stockError](err)
@@ -52,8 +52,7 @@ func checkFailure(err error) error {
 	return nil
 }
 
-// fail calls an operation whose function fails, and checks that the caller gets
-// the original error.
+// fail calls an operation whose function fails, and checks that the caller gets the original error.
 func fail(ctx context.Context, do task, d driver.Driver) error {
 	op, err := failing(d)
 	if err != nil {
@@ -66,8 +65,8 @@ func fail(ctx context.Context, do task, d driver.Driver) error {
 	return checkFailure(err)
 }
 
-// replay calls the key again, and checks that the caller gets the stored
-// failure of another process.
+// replay calls the key again, and checks that the caller gets the stored failure of another
+// process.
 func replay(ctx context.Context, do task, d driver.Driver) error {
 	op, err := failing(d)
 	if err != nil {

@@ -24,7 +24,8 @@ import (
 
 const secret = "card 4111-1111-1111-1111"
 
-// encrypted returns an operation that encrypts its outcomes. It encrypts with the first key, and can decrypt with all.
+// encrypted returns an operation that encrypts its outcomes. It encrypts with the first key, and
+// can decrypt with all.
 func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 	t.Helper()
 	ring := make([]aead.Key, 0, len(keys))
@@ -38,8 +39,7 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 	return op
 }
 
-// dump returns everything that the store keeps, as seen by somebody who can read its
-// disk.
+// dump returns everything that the store keeps, as seen by somebody who can read its disk.
 func dump(t *testing.T, p allstores.Place) string {
 	t.Helper()
 	if p.Driver == mongoDriver {
@@ -149,8 +149,8 @@ func TestDumpOfAnEncryptedStoreHidesTheSecret(t *testing.T) {
 	})
 }
 
-// moved copies the outcome of one key to another, as an attacker with write access to the
-// store could.
+// moved copies the outcome of one key to another, as an attacker with write access to the store
+// could.
 func moved(t *testing.T, d driver.Driver) {
 	t.Helper()
 	i, ok := driver.As[driver.Inspector](d)

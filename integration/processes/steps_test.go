@@ -69,8 +69,8 @@ func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 	})
 }
 
-// resume runs the key of a dead process again. Then it deletes the record and runs
-// the key once more, which repeats all steps.
+// resume runs the key of a dead process again. Then it deletes the record and runs the key once
+// more, which repeats all steps.
 func resume(ctx context.Context, do task, op *idem.Operation, want map[string]int) error {
 	for generation := range 2 {
 		res, err := idem.ExecuteResult(ctx, do.Key, trip(do.Ledger, ""), idem.On(op))

@@ -23,8 +23,7 @@ import (
 	urls "github.com/idem-go/idem/stores"
 )
 
-// childProcess is the variable that makes the test binary perform a task in a new
-// process.
+// childProcess is the variable that makes the test binary perform a task in a new process.
 const childProcess testenv.Child[task] = "IDEM_TEST_TASK"
 
 // task is what a child process does.
@@ -90,8 +89,8 @@ func (do task) diesAt(t *testing.T, point string) {
 	}
 }
 
-// killPoint names the place at which a child process is killed. The empty name kills no process. Points are named and
-// not counted, because a slow store adds retries and renewals to a call.
+// killPoint names the place at which a child process is killed. The empty name kills no process.
+// Points are named and not counted, because a slow store adds retries and renewals to a call.
 type killPoint string
 
 // reach kills the process if name is the kill point.
@@ -142,8 +141,7 @@ func everyStore(t *testing.T, test func(t *testing.T, where allstores.Place, d d
 	})
 }
 
-// effect writes a line to the ledger, and then reaches a point at which the
-// process may be killed.
+// effect writes a line to the ledger, and then reaches a point at which the process may be killed.
 func effect(ledger, line string, killAt killPoint) error {
 	f, err := os.OpenFile(ledger, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

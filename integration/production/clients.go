@@ -34,7 +34,8 @@ func PgxPool(tb testing.TB, dsn string) *pgxpool.Pool {
 	return pool
 }
 
-// Open returns a pool of the login that otelsql traces. dsn is d.DSN, perhaps with another host or more parameters.
+// Open returns a pool of the login that otelsql traces. dsn is d.DSN, perhaps with another host or
+// more parameters.
 func (d *Database) Open(tb testing.TB, dsn string, size int) *sqlx.DB {
 	tb.Helper()
 	name, connector := d.connector(tb, dsn)

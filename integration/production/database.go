@@ -1,5 +1,6 @@
-// Package production makes set-ups for tests as companies have them: clients with the tracers of OpenTelemetry, a login that gets
-// only the rights of docs/reference/servers.md, and only by SET ROLE, and tables that were loaded from a dump of the schema.
+// Package production makes set-ups for tests as companies have them: clients with the tracers of
+// OpenTelemetry, a login that gets only the rights of docs/reference/servers.md, and only by SET
+// ROLE, and tables that were loaded from a dump of the schema.
 package production
 
 import (
@@ -87,7 +88,8 @@ func (d *Database) exec(tb testing.TB, statements string) {
 	testenv.Must(tb, err)
 }
 
-// forClient matches the lines of a dump that are for the command-line client, or that would change the session for good.
+// forClient matches the lines of a dump that are for the command-line client, or that would change
+// the session for good.
 var forClient = regexp.MustCompile(`(?m)^(\\|/\*M!9{6}|SELECT pg_catalog.set_config|SET ).*$`)
 
 // makeDump creates the tables of a store, and dumps them with the command.

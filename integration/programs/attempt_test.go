@@ -18,7 +18,8 @@ const (
 
 var attemptVerbs = []verb{noEffect, doNotRecord, retain, identify}
 
-// use calls the methods of the Attempt in ctx that belong to the verb. None of them ends the function.
+// use calls the methods of the Attempt in ctx that belong to the verb. None of them ends the
+// function.
 func (w *world) use(ctx context.Context, v verb, s subject) {
 	run, _ := idem.FromContext(ctx)
 	switch v { //nolint:exhaustive // the other actions do not use the Attempt

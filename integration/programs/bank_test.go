@@ -54,8 +54,8 @@ func TestPayoutPrograms(t *testing.T) {
 	})
 }
 
-// bank has payouts that go through the same rounds. Between two rounds, minutes or weeks pass. Its ledger is a SQL
-// database, which is also the store of the payouts if that has transactions.
+// bank has payouts that go through the same rounds. Between two rounds, minutes or weeks pass. Its
+// ledger is a SQL database, which is also the store of the payouts if that has transactions.
 type bank struct {
 	t       *testing.T
 	strict  bool
@@ -129,7 +129,8 @@ func (b *bank) play(seed uint64) {
 		}
 	}
 
-	// The trouble ends. Resume gives up old calls, an operator lets them run again, and then their events are sent.
+	// The trouble ends. Resume gives up old calls, an operator lets them run again, and then their
+	// events are sent.
 	b.each(func(p *payout) { p.trouble = payoutTrouble{} })
 	for range 3 {
 		b.pass(2 * time.Hour)
@@ -238,7 +239,8 @@ func (b *bank) resume() {
 	b.drain()
 }
 
-// resumeDespiteTimeouts calls ResumeOnce, and again if a request to the store has timed out, as one can on a busy machine.
+// resumeDespiteTimeouts calls ResumeOnce, and again if a request to the store has timed out, as one
+// can on a busy machine.
 func resumeDespiteTimeouts(t *testing.T, op *idem.Operation) error {
 	t.Helper()
 	for try := 1; ; try++ {

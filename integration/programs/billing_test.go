@@ -57,7 +57,8 @@ func (b *bank) charge(ctx context.Context, id string) (string, error) {
 	return id, nil
 }
 
-// chargeInSteps begins with an empty step, because Resume retries a failed call only if one of its steps finished.
+// chargeInSteps begins with an empty step, because Resume retries a failed call only if one of its
+// steps finished.
 func (b *bank) chargeInSteps(ctx context.Context, id string) (string, error) {
 	if _, err := idem.Step(ctx, "begin", func(context.Context) (bool, error) { return true, nil }); err != nil {
 		return "", err
@@ -107,7 +108,8 @@ func (b *bank) isListedAsUnknown(p *payout) bool {
 	return false
 }
 
-// askProvider returns what the provider's export shows, which has even the charges whose keys it forgot.
+// askProvider returns what the provider's export shows, which has even the charges whose keys it
+// forgot.
 func (p *payout) askProvider() idem.Outcome {
 	var charged bool
 	p.update(func() {

@@ -15,8 +15,8 @@ import (
 // breaks is the probability that the proxy cuts the connection at any given message.
 const breaks = 0.002
 
-// breaking returns the DSN of a proxy in front of the server. The proxy breaks
-// connections at random.
+// breaking returns the DSN of a proxy in front of the server. The proxy breaks connections at
+// random.
 func breaking(t testing.TB, dsn string) string {
 	t.Helper()
 	addr, with := addressed(t, dsn)
@@ -38,8 +38,7 @@ func breakingProxy(t testing.TB, addr string) string {
 	return p.Addr()
 }
 
-// addressed returns the address in a DSN, and a function that returns the DSN
-// with another address.
+// addressed returns the address in a DSN, and a function that returns the DSN with another address.
 func addressed(t testing.TB, dsn string) (addr string, with func(string) string) {
 	t.Helper()
 	if strings.Contains(dsn, "://") {

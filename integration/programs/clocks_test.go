@@ -27,8 +27,8 @@ import (
 // jumpFunc moves the clock of a store ahead. It returns the driver to use from then on.
 type jumpFunc func(time.Duration) driver.Driver
 
-// newJumpingStore opens an empty store. A server's clock cannot be set, so the statements and scripts that read it are
-// rewritten. The memory store needs a bubble of package synctest.
+// newJumpingStore opens an empty store. A server's clock cannot be set, so the statements and
+// scripts that read it are rewritten. The memory store needs a bubble of package synctest.
 func newJumpingStore(t *testing.T, name testenv.Name) jumpFunc {
 	t.Helper()
 	if name == stores.InMemory {
@@ -153,7 +153,8 @@ func (r *redisAhead) rewriteCommand(c idemredis.Command) idemredis.Command {
 		r.names.Store(nameOf(c[1]), nameOf(rewritten))
 		c[1] = rewritten
 	case "EVALSHA":
-		// The server may know the original script. It answers an unknown name with NOSCRIPT, and the driver then sends the text.
+		// The server may know the original script. It answers an unknown name with NOSCRIPT, and
+		// the driver then sends the text.
 		name, _ := r.names.Load(c[1])
 		rewrittenName, _ := name.(string)
 		c[1] = cmp.Or(rewrittenName, nameOf("no such script"))

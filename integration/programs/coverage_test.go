@@ -40,8 +40,8 @@ func TestProgramsUseEveryOptionAndEveryMethodOfAttempt(t *testing.T) {
 	}
 }
 
-// nameToDraw returns how a program would refer to the declaration of an option or of a method of Attempt. For other nodes,
-// it returns "".
+// nameToDraw returns how a program would refer to the declaration of an option or of a method of
+// Attempt. For other nodes, it returns "".
 func nameToDraw(n ast.Node) string {
 	f, ok := n.(*ast.FuncDecl)
 	switch {

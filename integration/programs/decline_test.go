@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// isFinalDecline reports whether a caller may take err for the key's final answer. funcErr is what the call's function last
-// returned, if it ran.
+// isFinalDecline reports whether a caller may take err for the key's final answer. funcErr is what
+// the call's function last returned, if it ran.
 func (o operation) isFinalDecline(err, funcErr error) bool {
 	isReplay := errors.As(err, new(*idem.ReplayedError))
 	switch {

@@ -29,8 +29,8 @@ func (s *stepKeys) Claim(ctx context.Context, p driver.ClaimParams) (driver.Clai
 	return s.Driver.Claim(ctx, p)
 }
 
-// The claim of such a step is kept for ever, in case its process dies. Redis deletes steps by a clock that a test cannot
-// move.
+// The claim of such a step is kept for ever, in case its process dies. Redis deletes steps by a
+// clock that a test cannot move.
 func TestStepOfStepOnExpiresWhenItHasEnded(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, append([]testenv.Name{"bbolt", testenv.Mongo}, allstores.Databases...), func(t *testing.T, name testenv.Name) {

@@ -83,8 +83,8 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 // isStrict reports whether the programs of a seed have [idem.Strict].
 func isStrict(seed uint64) bool { return seed%2 == 0 }
 
-// strictOptions returns what makes an operation of a program strict. The programs share keys between scopes on purpose,
-// and their reconcilers need no delay.
+// strictOptions returns what makes an operation of a program strict. The programs share keys
+// between scopes on purpose, and their reconcilers need no delay.
 func strictOptions(g idem.Guarantee) []idem.OperationOption {
 	opts := []idem.OperationOption{idem.Strict(), idem.WithUniqueKeys()}
 	if g != idem.ExactlyOnce {
@@ -119,7 +119,8 @@ func (o operation) keyOptions() (opts []idem.KeyOption) {
 	return opts
 }
 
-// callOptions returns the options of a call for a request. inScope reports whether a call around it has the scope.
+// callOptions returns the options of a call for a request. inScope reports whether a call around it
+// has the scope.
 func (o operation) callOptions(request int, inScope bool) (opts []idem.ExecuteOption) {
 	if o.has(scoped) && inScope {
 		opts = append(opts, idem.WithOuterScope())

@@ -20,7 +20,8 @@ const (
 	afterCommit verb = "add a function with AfterCommit"
 )
 
-// followUp is one use of Later or AfterCommit. In a transaction, a row with its name shows whether that was committed.
+// followUp is one use of Later or AfterCommit. In a transaction, a row with its name shows whether
+// that was committed.
 type followUp struct {
 	by            verb
 	inTransaction bool
@@ -57,12 +58,14 @@ func (f *followUps) snapshot() map[string]followUp {
 	return maps.Clone(f.named)
 }
 
-// newEvents returns an operation with a function of Later, whose first run fails for every other call.
+// newEvents returns an operation with a function of Later, whose first run fails for every other
+// call.
 func (w *world) newEvents(
 	d driver.Driver, leaseTTL time.Duration, logger *slog.Logger,
 ) (*idem.Operation, func(context.Context, string) error, error) {
 	opts := []idem.OperationOption{idem.WithLeaseTTL(leaseTTL), idem.WithLogger(logger)}
-	// A real memory store dies with its process, so its claims take the maximum lease. Here, that would strand a dead process's job.
+	// A real memory store dies with its process, so its claims take the maximum lease. Here, that
+	// would strand a dead process's job.
 	if d.Capabilities().Ephemeral {
 		opts = append(opts, idem.WithMaxLease(leaseTTL))
 	}
@@ -100,8 +103,8 @@ func (f frame) follow(ctx context.Context, by verb) (err error) {
 	return err
 }
 
-// checkFollowUps returns a description of a rule that Later or AfterCommit has broken, or "". It runs Resume until no
-// call is missing, or until ctx ends.
+// checkFollowUps returns a description of a rule that Later or AfterCommit has broken, or "". It
+// runs Resume until no call is missing, or until ctx ends.
 func (w *world) checkFollowUps(ctx context.Context) (violation string, err error) {
 	began := time.Now()
 	var history resumeHistory
@@ -136,8 +139,8 @@ func (w *world) checkFollowUps(ctx context.Context) (violation string, err error
 
 		time.Sleep(lease / 4) // the lease of a dead process has to expire
 
-		// idem begins no function if the store takes longer than half a lease to reply, as it may on a busy machine.
-		// So the lease grows with the wait.
+		// idem begins no function if the store takes longer than half a lease to reply, as it may
+		// on a busy machine. So the lease grows with the wait.
 		leaseTTL := max(lease, time.Since(began)/2)
 		logger := slog.New(slog.NewTextHandler(&history, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		logger.InfoContext(ctx, "a round begins", "lease", leaseTTL)

@@ -8,7 +8,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// playJobRound draws what the client of a job does. It rarely repeats an accepted job, which would hide a lost one.
+// playJobRound draws what the client of a job does. It rarely repeats an accepted job, which would
+// hide a lost one.
 func (p *payment) playJobRound(ctx context.Context, s *service) {
 	if p.acceptedCents != 0 && p.random.IntN(4) > 0 {
 		return

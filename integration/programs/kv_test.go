@@ -16,7 +16,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// skew is how far the clocks of the two processes differ. A pause of a program outlasts a lease and twice the skew.
+// skew is how far the clocks of the two processes differ. A pause of a program outlasts a lease and
+// twice the skew.
 const skew = soon / 2
 
 // backends are the examples of package idemkv on which the recovery programs run.

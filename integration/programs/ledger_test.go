@@ -63,8 +63,7 @@ func (l *ledger) begin(s subject, by *action, calledAt time.Time) (id string) {
 	return id
 }
 
-// happens records an effect outside of a transaction, unless forbidden returns
-// an error.
+// happens records an effect outside of a transaction, unless forbidden returns an error.
 func (l *ledger) happens(id string, forbidden func() error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +108,8 @@ func (l *ledger) broke(rule string) {
 	l.wrong = cmp.Or(l.wrong, rule)
 }
 
-// identified records the name and the downstream key of a run, which all runs of its key must share.
+// identified records the name and the downstream key of a run, which all runs of its key must
+// share.
 func (l *ledger) identified(s subject, name, downstream string) {
 	l.sent(s, downstream)
 	l.mu.Lock()
@@ -151,8 +151,8 @@ func (l *ledger) stepFinished(s subject) {
 	l.steps[s]++
 }
 
-// excused allows one more effect of the key. If anew is true, it also allows one
-// more run of each step.
+// excused allows one more effect of the key. If anew is true, it also allows one more run of each
+// step.
 func (l *ledger) excused(s subject, anew bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,23 +162,24 @@ func (l *ledger) excused(s subject, anew bool) {
 	}
 }
 
-// forgets records that an operator is about to delete the key's record, and with it any decline or rerun window.
+// forgets records that an operator is about to delete the key's record, and with it any decline or
+// rerun window.
 func (l *ledger) forgets(s subject) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.forgotten[s] = true
 }
 
-// stepsAnew allows one more run of each step of the key. Call it when the key's outcome may expire, because the
-// steps run again after expiry.
+// stepsAnew allows one more run of each step of the key. Call it when the key's outcome may expire,
+// because the steps run again after expiry.
 func (l *ledger) stepsAnew(s subject) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.anew[s]++
 }
 
-// violation returns a description of the gravest rule that was broken, or "". The map holds the number of committed
-// effects of each run.
+// violation returns a description of the gravest rule that was broken, or "". The map holds the
+// number of committed effects of each run.
 func (l *ledger) violation(operations []operation, committed map[string]int) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,7 +205,8 @@ func (l *ledger) violation(operations []operation, committed map[string]int) str
 	return gravest(violations...)
 }
 
-// repeatedEffects describes each call and each key that had too many effects. The caller holds l.mu.
+// repeatedEffects describes each call and each key that had too many effects. The caller holds
+// l.mu.
 func (l *ledger) repeatedEffects(operations []operation, committed map[string]int) (violations []string) {
 	effects, ofCalls := make(map[subject]int), make(map[*action]int)
 	for id, r := range l.runs {
@@ -214,7 +216,8 @@ func (l *ledger) repeatedEffects(operations []operation, committed map[string]in
 		}
 		effects[r.of] += n
 		if ofCalls[r.by] += n; ofCalls[r.by] > 1 {
-			// A stall can cause this: the reply to a commit is lost, and the record is forgotten or expires before idem asks for it.
+			// A stall can cause this: the reply to a commit is lost, and the record is forgotten or
+			// expires before idem asks for it.
 			violations = append(violations, fmt.Sprintf("one call of %v had %d effects", r.of, ofCalls[r.by]))
 		}
 	}

@@ -53,7 +53,8 @@ func openMongo(name testenv.Name) func(testing.TB) *store {
 	}
 }
 
-// proxyDialer maps servers to their proxies. A URL cannot name these, because members tell the client their addresses.
+// proxyDialer maps servers to their proxies. A URL cannot name these, because members tell the
+// client their addresses.
 type proxyDialer map[string]string
 
 func (p proxyDialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
@@ -76,7 +77,8 @@ func (m mongoDatabase) transact(ctx context.Context, body func(context.Context) 
 	return body(mongo.NewSessionContext(ctx, session)) && session.CommitTransaction(ctx) == nil
 }
 
-// inTransaction asks the client and not idem, so that an effect is lost if idem fails to hide a session.
+// inTransaction asks the client and not idem, so that an effect is lost if idem fails to hide a
+// session.
 func (mongoDatabase) inTransaction(ctx context.Context) bool {
 	return mongo.SessionFromContext(ctx) != nil
 }
@@ -155,7 +157,8 @@ type mongoConnAhead struct {
 	clock *mongoAhead
 }
 
-// Write rewrites the command in a message of the kind OP_MSG. The client writes each message with one call.
+// Write rewrites the command in a message of the kind OP_MSG. The client writes each message with
+// one call.
 func (c mongoConnAhead) Write(message []byte) (int, error) {
 	const (
 		opMsg     = 2013

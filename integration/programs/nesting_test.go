@@ -56,7 +56,8 @@ const (
 	asAfterCommit form = "AfterCommit"
 )
 
-// node is a function of a program that has a single thread. It passes its keys on, calls its children, and fails if it has to.
+// node is a function of a program that has a single thread. It passes its keys on, calls its
+// children, and fails if it has to.
 type node struct {
 	path     string
 	form     form
@@ -122,8 +123,9 @@ type nestingPlay struct {
 
 const tenant = "acme"
 
-// playNesting repeats the request until it has an outcome, and returns what has happened. It checks that each node passes on
-// the same key in each run, and that no other node does. The policy is that of the ExactlyOnce operations.
+// playNesting repeats the request until it has an outcome, and returns what has happened. It checks
+// that each node passes on the same key in each run, and that no other node does. The policy is
+// that of the ExactlyOnce operations.
 func playNesting(
 	t *testing.T, places []driver.Driver, name string, root *node, policy idem.FailurePolicy, opts ...idem.OperationOption,
 ) (trace []string) {
@@ -167,7 +169,8 @@ func playNesting(
 		}
 	}
 
-	// A node fails only in its first run, so a duplicate would get further unless the decline was stored.
+	// A node fails only in its first run, so a duplicate would get further unless the decline was
+	// stored.
 	if errors.Is(err, errDeclined) && policy == idem.PolicyCache && root.place > 0 {
 		if err := send(); !errors.Is(err, errDeclined) || !errors.As(err, new(*idem.ReplayedError)) {
 			t.Errorf("%s: a duplicate got %v, want the stored decline", name, err)

@@ -19,7 +19,8 @@ type order struct {
 	Cents int
 }
 
-// payment is a recovery program: one key with two steps, and what clients and operators do with it in each round.
+// payment is a recovery program: one key with two steps, and what clients and operators do with it
+// in each round.
 type payment struct {
 	id     string
 	setup  int // an index of setups
@@ -187,7 +188,8 @@ func (p *payment) callAndLeave(ctx context.Context, s *service, n int) {
 	p.hasLeft = ctx.Err() != nil
 }
 
-// retryAfterLeaving may repeat a canceled call on the next deployment, while the key is still reserved for the old fingerprint.
+// retryAfterLeaving may repeat a canceled call on the next deployment, while the key is still
+// reserved for the old fingerprint.
 func (p *payment) retryAfterLeaving(ctx context.Context, s *service) {
 	if p.hasLeft && p.random.IntN(2) == 0 {
 		p.notef("the client retries on the next deployment")
@@ -212,7 +214,8 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 		p.breaks("a retry was rejected, although every call had the same amount")
 	}
 	if !errors.Is(err, idem.ErrMismatch) { // another request says nothing about this one
-		// Under Strict, an undeclared error is transient, so it tells the client that the payment is pending.
+		// Under Strict, an undeclared error is transient, so it tells the client that the payment
+		// is pending.
 		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared() && !p.strict
 	}
 	if errors.As(err, new(*idem.ReplayedError)) && err.Error() == errAlreadyPaid.Error() && p.storesOnlyDeclared() {

@@ -240,7 +240,8 @@ func (b *bank) send(ctx context.Context, id string) error {
 	return nil
 }
 
-// call is what the client does. It does not repeat a payout that has ended, because that outcome may have expired.
+// call is what the client does. It does not repeat a payout that has ended, because that outcome
+// may have expired.
 func (b *bank) call(ctx context.Context, p *payout) {
 	if p.ended || p.accepted {
 		return
@@ -296,8 +297,8 @@ func (b *bank) reorder(ctx context.Context, p *payout) error {
 	}, idem.On(op))
 }
 
-// operate does what the guides tell an operator: a payout whose outcome is unknown may run again, because its steps are
-// safe to repeat.
+// operate does what the guides tell an operator: a payout whose outcome is unknown may run again,
+// because its steps are safe to repeat.
 func (b *bank) operate(ctx context.Context, p *payout) {
 	if p.kind.isBill() {
 		b.settleBill(ctx, p)

@@ -14,8 +14,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// play runs the program, and returns a description of the rule that it broke, or "". The WaitGroup tracks
-// goroutines that keep running after their process has died.
+// play runs the program, and returns a description of the rule that it broke, or "". The WaitGroup
+// tracks goroutines that keep running after their process has died.
 func (p program) play(ctx context.Context, s *store, seed uint64, id string, lease time.Duration, left *sync.WaitGroup) (violation string, err error) {
 	w, err := newWorld(s, p, seed, id, lease)
 	if err != nil {
@@ -33,8 +33,8 @@ func (p program) play(ctx context.Context, s *store, seed uint64, id string, lea
 	return w.checkRules(ctx)
 }
 
-// checkRules returns the gravest violation of a program that has ended. It also checks one that has run out of time, so it
-// can return both a violation and an error.
+// checkRules returns the gravest violation of a program that has ended. It also checks one that has
+// run out of time, so it can return both a violation and an error.
 func (w *world) checkRules(ctx context.Context) (violation string, err error) {
 	outOfTime := ctx.Err()
 	followUpViolation, followUpErr := w.checkFollowUps(ctx)
@@ -48,8 +48,7 @@ func (w *world) checkRules(ctx context.Context) (violation string, err error) {
 	return gravest(followUpViolation, w.violation(w.settings, committed)), cmp.Or(outOfTime, followUpErr)
 }
 
-// act performs an action of a thread. It returns when the action has ended or
-// its process has died.
+// act performs an action of a thread. It returns when the action has ended or its process has died.
 func (w *world) act(ctx context.Context, a action, left *sync.WaitGroup) {
 	p := w.process(a.process)
 	ended := make(chan struct{})
@@ -90,8 +89,8 @@ type frame struct {
 	inScope bool         // a call around the action has a scope
 }
 
-// transaction collects the results that callers got inside a transaction. They are valid only if the
-// transaction commits.
+// transaction collects the results that callers got inside a transaction. They are valid only if
+// the transaction commits.
 type transaction struct{ told []string }
 
 func (f frame) tell(ids ...string) {
@@ -153,8 +152,8 @@ func (f frame) call(ctx context.Context, a action) error {
 	return err
 }
 
-// returned records how a call has ended: the result that the caller got, and which effects
-// and steps may happen again.
+// returned records how a call has ended: the result that the caller got, and which effects and
+// steps may happen again.
 func (f frame) returned(a action, o operation, within *transaction, ran bool, res idem.Result[string], err error) {
 	s := subject{a.operation, strconv.Itoa(a.key)}
 	if o.guarantee != idem.ExactlyOnce {
@@ -199,8 +198,8 @@ func (f frame) transaction(ctx context.Context, a action) {
 	}
 }
 
-// operate does what an operator does: if the outcome of the key is unknown, it
-// records what has really happened.
+// operate does what an operator does: if the outcome of the key is unknown, it records what has
+// really happened.
 func (f frame) operate(ctx context.Context, a action) {
 	op, s := f.process.operations[a.operation], subject{a.operation, strconv.Itoa(a.key)}
 	o := f.settings[a.operation]
@@ -288,8 +287,9 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 	return nil
 }
 
-// mayHide reports whether a function may continue after an error. If the function continues in a caller's
-// transaction, the database may autocommit the later statements; see docs/how-to/write-exactly-once.md. PostgreSQL and MongoDB do not.
+// mayHide reports whether a function may continue after an error. If the function continues in a
+// caller's transaction, the database may autocommit the later statements; see
+// docs/how-to/write-exactly-once.md. PostgreSQL and MongoDB do not.
 func (f frame) mayHide() bool {
 	return !f.callers || f.name == "postgres" || strings.HasPrefix(f.name, "mongo")
 }
@@ -314,8 +314,9 @@ func (f frame) effect(ctx context.Context, id string) error {
 	})
 }
 
-// enlistedEffect commits the effect of a run, together with a job, in a transaction of the function's own. It ignores the end of the
-// function's context and retries after any error, even a failed commit, so that only Enlist can prevent a second effect.
+// enlistedEffect commits the effect of a run, together with a job, in a transaction of the
+// function's own. It ignores the end of the function's context and retries after any error, even a
+// failed commit, so that only Enlist can prevent a second effect.
 func (f frame) enlistedEffect(ctx context.Context, id string) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), programTime)
 	defer cancel()
@@ -353,8 +354,7 @@ func (f frame) step(ctx context.Context, a action, s subject, id string) error {
 	return err
 }
 
-// outlive lets the function continue until its lease has expired, unless its
-// context is cancelled.
+// outlive lets the function continue until its lease has expired, unless its context is cancelled.
 func (f frame) outlive(ctx context.Context, s subject) {
 	if f.settings[s.operation].guarantee == idem.ExactlyOnce || f.drivers[0].Capabilities().Ephemeral {
 		return // there is no lease that could expire

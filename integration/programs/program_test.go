@@ -38,8 +38,8 @@ type operation struct {
 	lookupFails bool   // the reconciler cannot find out what happened
 }
 
-// withOwnTransactions returns a program in which about half of the operations that could have WithOwnTransaction have it. They lose the
-// options that it refuses.
+// withOwnTransactions returns a program in which about half of the operations that could have
+// WithOwnTransaction have it. They lose the options that it refuses.
 func (p program) withOwnTransactions(seed uint64) program {
 	r := rand.New(rand.NewPCG(seed, 1))
 	p.operations = slices.Clone(p.operations)
@@ -56,8 +56,9 @@ func (p program) withOwnTransactions(seed uint64) program {
 	return p
 }
 
-// withDeclinesAndWindows returns a program in which about half of the ExactlyOnce operations store declines, and half of those
-// that could have WithRerunWindow have it. Most windows pass while the program runs.
+// withDeclinesAndWindows returns a program in which about half of the ExactlyOnce operations store
+// declines, and half of those that could have WithRerunWindow have it. Most windows pass while the
+// program runs.
 func (p program) withDeclinesAndWindows(seed uint64) program {
 	r := rand.New(rand.NewPCG(seed, 2))
 	p.operations = slices.Clone(p.operations)
@@ -88,7 +89,8 @@ func (p program) withDeclinesAndWindows(seed uint64) program {
 	return p
 }
 
-// withLoadShedding returns a program in which about half of the operations that could have WithLoadShedding have it.
+// withLoadShedding returns a program in which about half of the operations that could have
+// WithLoadShedding have it.
 func (p program) withLoadShedding(seed uint64) program {
 	r := rand.New(rand.NewPCG(seed, 3))
 	p.operations = slices.Clone(p.operations)
@@ -138,8 +140,8 @@ type action struct {
 	hidden    bool          // the function ignores the error of the call
 }
 
-// newProgram returns the random program of a seed. It has transactions only if
-// guarantees contains ExactlyOnce.
+// newProgram returns the random program of a seed. It has transactions only if guarantees contains
+// ExactlyOnce.
 func newProgram(seed uint64, guarantees []idem.Guarantee) program {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := program{}
@@ -201,7 +203,8 @@ func (g generator) thread() (all []action) {
 	return all
 }
 
-// retriedFailure returns a thread whose call of the nth operation fails after its effect, and is then retried.
+// retriedFailure returns a thread whose call of the nth operation fails after its effect, and is
+// then retried.
 func (g generator) retriedFailure(n int, o operation) []action {
 	key := g.IntN(2)
 	callWith := func(body ...action) action {

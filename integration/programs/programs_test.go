@@ -39,8 +39,8 @@ const (
 	programTime = time.Minute // how long a program may take
 )
 
-// impatient returns the DSN with a lock wait timeout of one second, which limits how long a duplicate
-// blocks in a caller's transaction. MySQL's default is 50 s.
+// impatient returns the DSN with a lock wait timeout of one second, which limits how long a
+// duplicate blocks in a caller's transaction. MySQL's default is 50 s.
 func impatient(dsn string) string { return dsn + "&innodb_lock_wait_timeout=1" }
 
 func TestMain(m *testing.M) {
@@ -88,7 +88,8 @@ func checkStore(t *testing.T, name string, open func(testing.TB) *store) {
 	s.check(t)
 }
 
-// turns limits how many stores run programs at the same time. With all of them, a small machine is stalled most of the time.
+// turns limits how many stores run programs at the same time. With all of them, a small machine is
+// stalled most of the time.
 var turns = make(chan struct{}, 3)
 
 // awaitTurn waits for a turn, which lasts until the test ends.
@@ -98,7 +99,8 @@ func awaitTurn(t *testing.T) {
 	t.Cleanup(func() { <-turns })
 }
 
-// check runs a fixed number of random programs (flag -programs). It stops early if one breaks a rule.
+// check runs a fixed number of random programs (flag -programs). It stops early if one breaks a
+// rule.
 func (s *store) check(t *testing.T) {
 	t.Helper()
 	count, seed := *countFlag, *seedFlag
@@ -146,7 +148,8 @@ func (s *store) check(t *testing.T) {
 
 const safetyPrefix = "no stall excuses this: "
 
-// safetyViolationf describes a violation of a rule that holds even if leases expire and requests time out.
+// safetyViolationf describes a violation of a rule that holds even if leases expire and requests
+// time out.
 func safetyViolationf(format string, args ...any) string {
 	return safetyPrefix + fmt.Sprintf(format, args...)
 }
@@ -164,14 +167,16 @@ func gravest(violations ...string) string {
 var programs atomic.Int64
 
 // run runs a program. If the program breaks a rule while the machine or the store is stalled, the
-// program is run again, and the violation counts only if no run passes. It is also run again, once, if it runs
-// out of time: MongoDB can keep the transaction of a broken connection for longer than a program may take.
-// Each such violation is logged, and counted by check and by tools/summary. A [safetyViolationf] always counts.
+// program is run again, and the violation counts only if no run passes. It is also run again, once,
+// if it runs out of time: MongoDB can keep the transaction of a broken connection for longer than a
+// program may take. Each such violation is logged, and counted by check and by tools/summary. A
+// [safetyViolationf] always counts.
 func (s *store) run(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (violation string) {
 	t.Helper()
 	for try := range repeats {
 		began := time.Now()
-		// A machine that was too slow for one lease usually stays that way. All of a program's waits grow with its lease.
+		// A machine that was too slow for one lease usually stays that way. All of a program's
+		// waits grow with its lease.
 		violation = s.runOnce(t, p, seed, time.Duration(try+1)*lease, left)
 		outOfTime := try == 0 && time.Since(began) >= programTime
 		if violation == "" || isSafetyViolation(violation) || !outOfTime && !s.stalledSince(began) {
@@ -198,8 +203,8 @@ func (s *store) runOnce(t *testing.T, p program, seed uint64, lease time.Duratio
 	return violation
 }
 
-// shorten returns the shortest program that it finds within a minute and that still breaks a rule. violation is empty
-// if the violation cannot be reproduced, even with p itself.
+// shorten returns the shortest program that it finds within a minute and that still breaks a rule.
+// violation is empty if the violation cannot be reproduced, even with p itself.
 func (s *store) shorten(t *testing.T, p program, seed uint64, left *sync.WaitGroup) (shortest program, violation string) {
 	t.Helper()
 	breaks := func(p program) string {

@@ -22,8 +22,8 @@ type sqlDatabase struct {
 	table  string   // the table of effects
 }
 
-// openSQL returns a function that opens a database of a backend. name is the
-// driver of database/sql.
+// openSQL returns a function that opens a database of a backend. name is the driver of
+// database/sql.
 func openSQL(name string, backend testenv.Name, dsn func(string) string) func(testing.TB) *store {
 	return func(t testing.TB) *store {
 		t.Helper()
@@ -127,8 +127,8 @@ func (d *sqlDatabase) spoil(ctx context.Context, program string) {
 	}
 }
 
-// deadlock causes a deadlock between tx and another transaction. The database
-// rolls back tx, because the other transaction has written more.
+// deadlock causes a deadlock between tx and another transaction. The database rolls back tx,
+// because the other transaction has written more.
 func (d *sqlDatabase) deadlock(ctx context.Context, tx *sqlx.Tx, program string) {
 	id := testenv.UniqueName()
 	lock := "UPDATE " + d.table + " SET run = run WHERE program = ? AND run = ?"

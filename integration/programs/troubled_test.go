@@ -23,7 +23,8 @@ type caller struct {
 	left     bool
 }
 
-// faultsInARound limits the faults of a payout, because Resume repeats a run at once that has not begun.
+// faultsInARound limits the faults of a payout, because Resume repeats a run at once that has not
+// begun.
 const faultsInARound = 2
 
 type callerKey struct{}
@@ -88,8 +89,8 @@ func (c *caller) meetsFault(request string) bool {
 // errNoReply is what the engine gets for a request whose caller has left or died during it.
 var errNoReply = fmt.Errorf("%w: %w", driver.ErrUnknown, context.Canceled)
 
-// troubled is a store as the callers of payouts use it. A dead caller gets [driver.ErrLost], so that it sends nothing
-// again.
+// troubled is a store as the callers of payouts use it. A dead caller gets [driver.ErrLost], so
+// that it sends nothing again.
 type troubled struct{ driver.Driver }
 
 func (s *troubled) Unwrap() driver.Driver { return s.Driver }
@@ -130,8 +131,8 @@ func (s *troubled) Release(ctx context.Context, p driver.ReleaseParams) (driver.
 	return request(ctx, "release", func(ctx context.Context) (driver.ReleaseResult, error) { return s.Driver.Release(ctx, p) })
 }
 
-// Transact runs the function in any case, so the fault is in the commit. A caller that has left does not learn how that
-// has ended.
+// Transact runs the function in any case, so the fault is in the commit. A caller that has left
+// does not learn how that has ended.
 func (s *troubled) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (none driver.TransactResult, _ error) {
 	store, _ := driver.As[driver.Transactor](s.Driver)
 	c := callerIn(ctx)

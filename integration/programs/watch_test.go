@@ -7,12 +7,13 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// stall is the longest time that the machine or the store can be unresponsive without putting a lease
-// at risk.
+// stall is the longest time that the machine or the store can be unresponsive without putting a
+// lease at risk.
 const stall = lease / 4
 
-// watch records when the machine or the store did not respond for a while. It returns when ctx ends. A check that
-// fails during such a stall need not be a bug in idem: leases expire when nobody can renew them.
+// watch records when the machine or the store did not respond for a while. It returns when ctx
+// ends. A check that fails during such a stall need not be a bug in idem: leases expire when nobody
+// can renew them.
 func (s *store) watch(ctx context.Context) {
 	inspector, _ := driver.As[driver.Inspector](s.drivers[0])
 	s.lastReplyNanos.Store(time.Now().UnixNano())
@@ -31,7 +32,8 @@ func (s *store) isStalledAt(now time.Time) bool {
 	return now.Sub(time.Unix(0, s.lastReplyNanos.Load())) > stall
 }
 
-// stalledSince reports whether the machine or the store has stopped responding at any point since the given time.
+// stalledSince reports whether the machine or the store has stopped responding at any point since
+// the given time.
 func (s *store) stalledSince(then time.Time) bool {
 	return s.isStalledAt(time.Now()) || s.lastStallEndNanos.Load() > then.UnixNano()
 }

@@ -12,8 +12,8 @@ func (l *ledger) foundNotRun(s subject) {
 	l.notRunFindings[s]++
 }
 
-// lateRuns describes each key that ran too often after its rerun window. A run is late only if its call began after the window,
-// so a stall can't make it seem so. The caller holds l.mu.
+// lateRuns describes each key that ran too often after its rerun window. A run is late only if its
+// call began after the window, so a stall can't make it seem so. The caller holds l.mu.
 func (l *ledger) lateRuns(operations []operation) (violations []string) {
 	firstRuns := map[subject]time.Time{}
 	for _, r := range l.runs {

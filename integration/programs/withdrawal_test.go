@@ -23,13 +23,14 @@ const (
 	answerDeclined answer = "declined"
 )
 
-// withdrawal is the state of a payout that withdraws from an account of its own, which starts empty.
+// withdrawal is the state of a payout that withdraws from an account of its own, which starts
+// empty.
 type withdrawal struct {
 	answers map[answer]bool // of all its callers
 }
 
-// withdraw is what the client does. It repeats the call even after an answer, and the funds arrive at any time, even between
-// the rollback of a decline and the transaction that stores it.
+// withdraw is what the client does. It repeats the call even after an answer, and the funds arrive
+// at any time, even between the rollback of a decline and the transaction that stores it.
 func (b *bank) withdraw(ctx context.Context, p *payout) {
 	switch n := p.random.IntN(10); {
 	case n == 0, p.withdrawal.answers[answerDeclined]:
@@ -78,13 +79,15 @@ func (p *payout) receiveAnswer(err error) (isFinal bool) {
 func (b *bank) deposit(p *payout) {
 	p.notef("  funds arrive")
 	credit := func(ctx context.Context) error { return b.write(ctx, p, depositEntry) }
-	// Deposits can overlap, because afterRollback runs in the driver's goroutine, which the engine leaves behind if it's slow.
+	// Deposits can overlap, because afterRollback runs in the driver's goroutine, which the engine
+	// leaves behind if it's slow.
 	if err := idem.Do(b.t.Context(), "deposit of "+p.id, credit, idem.On(b.ledger), idem.WithWait(day)); err != nil {
 		b.t.Errorf("cannot deposit for %s: %v", p.id, err)
 	}
 }
 
-// debit writes its entry and its event before it looks for the funds, so that a decline has both to roll back.
+// debit writes its entry and its event before it looks for the funds, so that a decline has both to
+// roll back.
 func (b *bank) debit(ctx context.Context, p *payout) error {
 	if err := b.write(ctx, p, withdrawalEntry); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package recipes_test
 
-// This file follows the advice for a batch route that serves each item as a clone of its own request.
+// This file follows the advice for a batch route that serves each item as a clone of its own
+// request.
 
 import (
 	"net/http"

@@ -82,7 +82,8 @@ func TestSagasNewInputFieldNeedsOmitzero(t *testing.T) {
 	})
 }
 
-// wrappingAPayment is a version whose wrapped function takes a struct, so that options can list its fields.
+// wrappingAPayment is a version whose wrapped function takes a struct, so that options can list its
+// fields.
 func wrappingAPayment(opts ...idem.WrapOption) version {
 	return func(p *process) endpoint {
 		pay := must(idem.Wrap(p.ordersOp(), "pay", idem.KeyOf(func(in orderPayment) string { return in.Order }),

@@ -97,7 +97,8 @@ func servingRPC(method string, opts ...idemgrpc.Option) version {
 	}
 }
 
-// Each of these is good advice for a new service, so the manual has to warn the readers who have a running one.
+// Each of these is good advice for a new service, so the manual has to warn the readers who have a
+// running one.
 func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 	t.Parallel()
 	firstAttempt := idem.KeyOf(func(order string) string { return idem.JoinKey(order, "1") })
@@ -118,8 +119,8 @@ func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 	})
 }
 
-// A call without a finished step keeps its record for only a day after a transient failure. Its retry then runs
-// under the new key, and sends the provider a different StepKey.
+// A call without a finished step keeps its record for only a day after a transient failure. Its
+// retry then runs under the new key, and sends the provider a different StepKey.
 func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 	t.Parallel()
 	wasACharge := idem.WithFormerKey(func(key string, scopes []string) (string, []string) {
@@ -177,7 +178,8 @@ func TestTenantCanBeAddedOnlyOnceEveryRecordHasAFingerprint(t *testing.T) {
 	expect(t, "charges", s.bank.charges(), "old, recent, new")
 }
 
-// idem can't tell that a part of a key is a tenant, so it treats the former record as the caller's own.
+// idem can't tell that a part of a key is a tenant, so it treats the former record as the caller's
+// own.
 func TestTenantInTheKeyStillSharesTheEarlierRecords(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -211,7 +213,8 @@ func TestLiveHookKeepsItsMiddlewareAndANewHookGetsItsOwn(t *testing.T) {
 	})
 }
 
-// payingWith is a version whose own keys never change. pay receives the contexts of the call and of its payment step.
+// payingWith is a version whose own keys never change. pay receives the contexts of the call and of
+// its payment step.
 func payingWith(pay func(call, step context.Context, p *process, order string) (string, error)) version {
 	return func(p *process) endpoint {
 		return executeOn(p.ordersOp(), func(call context.Context, order string) (string, error) {
@@ -238,7 +241,8 @@ func TestProvidersKeyCanChangeOnlyForNewOrders(t *testing.T) {
 	expectNoHarm(t, map[string]deployment{"only for new orders": onlyForNewOrders(callsKey, executing())})
 }
 
-// onlyForNewOrders deploys a version that keeps the old code for the orders that were created before it.
+// onlyForNewOrders deploys a version that keeps the old code for the orders that were created
+// before it.
 func onlyForNewOrders(old, current version) deployment {
 	return deployment{from: old, to: func(p *process) endpoint {
 		payAsBefore := old(p)

@@ -17,8 +17,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// bookWithRetention makes a call whose only step is a write, in a new process. The call is resumable, so that its key
-// outlives the step's commit record.
+// bookWithRetention makes a call whose only step is a write, in a new process. The call is
+// resumable, so that its key outlives the step's commit record.
 func (s *shop) bookWithRetention(retention time.Duration, crashAfterCommit bool) error {
 	p := s.start()
 	orders := p.op("orders", idem.AtLeastOnce, idem.WithRetention(retention))

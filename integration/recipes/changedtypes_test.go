@@ -22,7 +22,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// returning is a version whose function and payment step both return the provider's response as a T.
+// returning is a version whose function and payment step both return the provider's response as a
+// T.
 func returning[T any](idOf func(T) string, opts ...idem.OperationOption) version {
 	return func(p *process) endpoint {
 		orders := p.ordersOp(opts...)

@@ -1,7 +1,8 @@
 package recipes_test
 
-// This file has the harness for advice that changes a running service. One version of the service leaves orders in
-// every state, the next version receives their retries, and the provider and the ledger show what went wrong.
+// This file has the harness for advice that changes a running service. One version of the service
+// leaves orders in every state, the next version receives their retries, and the provider and the
+// ledger show what went wrong.
 
 import (
 	"context"
@@ -23,7 +24,8 @@ type endpoint func(ctx context.Context, order string) (string, error)
 // A version sets up one version of a service in a process.
 type version func(p *process) endpoint
 
-// earlierOrders are named after the state in which the old version leaves them. Only the sagas have steps.
+// earlierOrders are named after the state in which the old version leaves them. Only the sagas have
+// steps.
 var earlierOrders = []struct {
 	name  string
 	fault fault
@@ -59,7 +61,8 @@ var everyOrderRunsAgain = harm{
 // A deployment replaces one version with another.
 type deployment struct{ from, to version }
 
-// expectHarm tries each deployment twice, with retries that arrive after a minute and after three days.
+// expectHarm tries each deployment twice, with retries that arrive after a minute and after three
+// days.
 func expectHarm(t *testing.T, soon, daysLater harm, deployments map[string]deployment) {
 	t.Helper()
 	for name, d := range deployments {
@@ -91,7 +94,8 @@ func expectMismatches(t *testing.T, deployments map[string]deployment) {
 	expectHarm(t, soon, daysLater, deployments)
 }
 
-// soonAndDaysLater runs a trial that needs its own program, once with each of the pauses that expectHarm uses.
+// soonAndDaysLater runs a trial that needs its own program, once with each of the pauses that
+// expectHarm uses.
 func soonAndDaysLater(t *testing.T, test func(t *testing.T, s *shop, pause time.Duration)) {
 	t.Helper()
 	for _, pause := range []time.Duration{time.Minute, 3 * day} {
@@ -207,7 +211,8 @@ func nameOfError(err error) string {
 
 func hasSteps(order string) bool { return strings.HasPrefix(order, "saga-") }
 
-// ordersOp keeps its outcomes for longer than any trial lasts, so that harm can come only from the deployment.
+// ordersOp keeps its outcomes for longer than any trial lasts, so that harm can come only from the
+// deployment.
 func (p *process) ordersOp(opts ...idem.OperationOption) *idem.Operation {
 	return p.op("orders", idem.AtLeastOnce, append(opts, declines, idem.WithRetention(30*day))...)
 }
@@ -217,7 +222,8 @@ func (p *process) fulfill(ctx context.Context, order string) (string, error) {
 	return fulfillWith(ctx, p, order, func(ctx context.Context) (string, error) { return p.bank.pay(stepKey(ctx), order) })
 }
 
-// fulfillWith calls pay. For a saga, it does so in a step, between reserving the funds and booking the payment.
+// fulfillWith calls pay. For a saga, it does so in a step, between reserving the funds and booking
+// the payment.
 func fulfillWith[T any](ctx context.Context, p *process, order string, pay func(context.Context) (T, error)) (payment T, err error) {
 	if !hasSteps(order) {
 		return pay(ctx)

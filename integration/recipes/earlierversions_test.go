@@ -1,6 +1,7 @@
 package recipes_test
 
-// idemtest's own tests cover the rows of rename-a-key.md, except for these, which need other libraries.
+// idemtest's own tests cover the rows of rename-a-key.md, except for these, which need other
+// libraries.
 
 import (
 	"context"
@@ -49,7 +50,8 @@ func simulatedPrice[T any](amount T) func(*idemtest.Process) idemtest.Call {
 	}
 }
 
-// textUUID has no binary form, like the UUID in Go 1.27's standard library, which older versions can't import.
+// textUUID has no binary form, like the UUID in Go 1.27's standard library, which older versions
+// can't import.
 type textUUID [16]byte
 
 func (u *textUUID) MarshalText() ([]byte, error)    { return uuid.UUID(*u).MarshalText() }

@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// startGateway runs an at-most-once gateway on the shop's store until the test ends, and returns its URL.
+// startGateway runs an at-most-once gateway on the shop's store until the test ends, and returns
+// its URL.
 func (s *shop) startGateway(upstream string, flags ...string) string {
 	s.t.Helper()
 	args := append([]string{

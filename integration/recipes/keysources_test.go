@@ -123,7 +123,8 @@ func TestRequestURIAffectsOnlyRoutesWhosePathIsRewritten(t *testing.T) {
 	})
 }
 
-// payingThroughTheClient is a version that reaches its provider through idem's HTTP client, with the context that keyed returns.
+// payingThroughTheClient is a version that reaches its provider through idem's HTTP client, with
+// the context that keyed returns.
 func payingThroughTheClient(keyed func(ctx context.Context, order string) context.Context) version {
 	return payingWith(func(_, step context.Context, p *process, order string) (string, error) {
 		var sentKey string

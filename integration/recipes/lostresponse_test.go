@@ -22,7 +22,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// An enlistingServer is a process with the guide's endpoint, whose handler writes the customer's name to the ledger.
+// An enlistingServer is a process with the guide's endpoint, whose handler writes the customer's
+// name to the ledger.
 type enlistingServer struct {
 	*process
 	handler http.Handler
@@ -67,7 +68,8 @@ func (e *enlistingServer) pay(ctx context.Context, customer string) error {
 	return e.afterCommit()
 }
 
-// request sends a customer's payment with the key pay-42, and returns the status and body, or "" after a crash.
+// request sends a customer's payment with the key pay-42, and returns the status and body, or ""
+// after a crash.
 func (e *enlistingServer) request(customer string) string {
 	r, w := httptest.NewRequest(http.MethodPost, "/payments", http.NoBody), httptest.NewRecorder()
 	r.Header.Set("Idempotency-Key", "pay-42")
@@ -85,7 +87,8 @@ func (e *enlistingServer) crashNow() error {
 
 func timeOut() error { return errTimeout }
 
-// lostResponseCommands returns the guide's commands that find the committed keys and record a response.
+// lostResponseCommands returns the guide's commands that find the committed keys and record a
+// response.
 func lostResponseCommands(t *testing.T) (find, record string) {
 	t.Helper()
 	guide, err := os.ReadFile("../../docs/how-to/keep-your-transaction.md")

@@ -1,7 +1,7 @@
 package recipes_test
 
-// This file follows the advice in errors, log lines, and doc comments. Each test checks the wording that it follows,
-// and also makes the mistake that the message warns about.
+// This file follows the advice in errors, log lines, and doc comments. Each test checks the wording
+// that it follows, and also makes the mistake that the message warns about.
 
 import (
 	"context"
@@ -41,7 +41,8 @@ func commentAbove(file, declaration string) string {
 	return strings.ReplaceAll(paragraphs[len(paragraphs)-1], "//", "")
 }
 
-// followAndIgnore runs a test once for a reader who heeds the message's warning, and once for one who doesn't.
+// followAndIgnore runs a test once for a reader who heeds the message's warning, and once for one
+// who doesn't.
 func followAndIgnore(t *testing.T, wantFollowed, wantIgnored string, test func(t *testing.T, s *shop, follows bool) string) {
 	t.Helper()
 	for name, want := range map[string]string{"followed": wantFollowed, "ignored": wantIgnored} {
@@ -246,8 +247,8 @@ func (e *generalSDKError) Error() string { return fmt.Sprint("provider error ", 
 
 const sdkTypeAdvice = "never register an SDK's general-purpose error type, or its outages become final too"
 
-// payThroughSDK turns the provider's declines into a 402, and its other errors into a 429. If asDecline isn't nil,
-// it's returned instead of the 402.
+// payThroughSDK turns the provider's declines into a 402, and its other errors into a 429. If
+// asDecline isn't nil, it's returned instead of the 402.
 func (s *shop) payThroughSDK(ctx context.Context, asDecline error) error {
 	switch _, err := s.payForTea(ctx); {
 	case err == nil:
@@ -299,7 +300,8 @@ func TestMessageAboutARoutersErrorKeepsARateLimitTransient(t *testing.T) {
 		t.Helper()
 		p := s.start()
 		postTwice := func(key string, next fault, asDecline error, opts ...idem.OperationOption) (replayed bool) {
-			// An operation from idem.New takes an undeclared error for an outage, and gives no advice.
+			// An operation from idem.New takes an undeclared error for an outage, and gives no
+			// advice.
 			payments := must(idem.NewOperation("payments", p.store, idem.AtLeastOnce, append(opts, idem.WithLogger(s.log.Logger()))...))
 			protect := must(idemhttp.New(payments, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(s.log.Logger())))
 			runs := 0

@@ -16,7 +16,8 @@ import (
 
 type orderFunc = func(ctx context.Context, order string) error
 
-// nestedWork has the ways in which a job can charge an order under another operation, and then ship it.
+// nestedWork has the ways in which a job can charge an order under another operation, and then ship
+// it.
 var nestedWork = map[string]func(nested *idem.Operation, charge, ship orderFunc) orderFunc{
 	"call": func(nested *idem.Operation, charge, ship orderFunc) orderFunc {
 		return inSequence(nestedCall(nested, charge), ship)
@@ -61,7 +62,8 @@ type warehouseOutage struct {
 	charges, shipments atomic.Int64
 }
 
-// serve starts a version of the service, receives the order, and retries its job every hour for the given time.
+// serve starts a version of the service, receives the order, and retries its job every hour for the
+// given time.
 func (o *warehouseOutage) serve(t *testing.T, work string, d time.Duration, nestedOpts ...idem.OperationOption) {
 	t.Helper()
 	quiet := idem.WithLogger(new(testenv.Log).Logger())

@@ -73,8 +73,8 @@ func (p *process) crash() {
 	p.cancel()
 }
 
-// untilCrash runs f, and returns early if the process crashes. A call that keeps running after it's canceled would
-// otherwise try to reach the store for a whole lease.
+// untilCrash runs f, and returns early if the process crashes. A call that keeps running after it's
+// canceled would otherwise try to reach the store for a whole lease.
 func (p *process) untilCrash(f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
@@ -101,7 +101,8 @@ func (p *process) settle(ops ...*idem.Operation) {
 	}
 }
 
-// resume lets time pass and then runs what's due, several times. The process must not crash meanwhile.
+// resume lets time pass and then runs what's due, several times. The process must not crash
+// meanwhile.
 func (p *process) resume(every time.Duration, times int, ops ...*idem.Operation) {
 	p.t.Helper()
 	for range times {

@@ -75,7 +75,8 @@ func sagaStatus(err error) int {
 	return http.StatusServiceUnavailable
 }
 
-// giveUp has Resume fail to reach the provider for more than a day, which leaves the payout's outcome unknown.
+// giveUp has Resume fail to reach the provider for more than a day, which leaves the payout's
+// outcome unknown.
 func (g *saga) giveUp() {
 	g.t.Helper()
 	pay := g.pay
@@ -98,8 +99,8 @@ func (g *saga) payAtMostOnce(opts ...idem.OperationOption) (payments *idem.Opera
 
 type shipment struct{ Key, Address string }
 
-// A shipper has a job that books a payment and then ships, like the inbox of examples/webhooks. If the provider declines
-// the address, the job becomes a dead letter.
+// A shipper has a job that books a payment and then ships, like the inbox of examples/webhooks. If
+// the provider declines the address, the job becomes a dead letter.
 type shipper struct {
 	*process
 	jobs    *idem.Operation

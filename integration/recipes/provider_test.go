@@ -27,7 +27,8 @@ const (
 	crash       fault = "crash"        // the provider pays, and the caller's process crashes
 )
 
-// A provider acts once for each key, replays its declines too, and rejects a key that's reused for something else.
+// A provider acts once for each key, replays its declines too, and rejects a key that's reused for
+// something else.
 type provider struct {
 	mu      sync.Mutex
 	crash   func()

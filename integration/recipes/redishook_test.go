@@ -20,7 +20,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// A prefixHook adds a prefix to the keys of a go-redis client's commands, as services do to share a server.
+// A prefixHook adds a prefix to the keys of a go-redis client's commands, as services do to share a
+// server.
 type prefixHook string
 
 func (prefixHook) DialHook(next redis.DialHook) redis.DialHook { return next }

@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// The prefix isn't part of a StepKey, so the provider hides the second run for as long as it remembers its keys.
+// The prefix isn't part of a StepKey, so the provider hides the second run for as long as it
+// remembers its keys.
 func TestNewRedisPrefixChargesAgainOnceTheProviderForgetsItsKeys(t *testing.T) {
 	t.Parallel()
 	for prefix, wantCharges := range map[string]string{

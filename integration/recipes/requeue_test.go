@@ -19,8 +19,8 @@ type queuedOrder struct{ Key, Item string }
 
 var queuedTea = queuedOrder{Key: "o7", Item: "tea"}
 
-// startOrderConsumer returns a handler that books an order in a step, and then pays a provider that has no idempotency
-// keys. An order without an item is malformed.
+// startOrderConsumer returns a handler that books an order in a step, and then pays a provider that
+// has no idempotency keys. An order without an item is malformed.
 func (s *shop) startOrderConsumer(g idem.Guarantee, opts ...idem.WrapOption) (*process, func(queuedOrder) idemqueue.Action) {
 	p := s.start()
 	ledger := p.op("ledger", idem.ExactlyOnce)

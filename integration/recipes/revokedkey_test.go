@@ -14,8 +14,9 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-// These tests follow "Work through an incident" in settle-an-unknown-outcome.md. A process loses its store just after its
-// claim arrives, and revokes that claim once it reconnects, although the key is listed as unknown by then.
+// These tests follow "Work through an incident" in settle-an-unknown-outcome.md. A process loses
+// its store just after its claim arrives, and revokes that claim once it reconnects, although the
+// key is listed as unknown by then.
 
 // strandedOrder is an order whose first call never ran its function.
 type strandedOrder struct {
@@ -57,7 +58,8 @@ func onStrandedOrders(t *testing.T, test func(*testing.T, *strandedOrder)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				// The reconciler is required for a resumable function, and its provider can't say what happened.
+				// The reconciler is required for a resumable function, and its provider can't say
+				// what happened.
 				reconcile := []idem.OperationOption{
 					idem.WithReconcileAfter(time.Minute),
 					idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, errors.New("no lookup") }),

@@ -1,6 +1,7 @@
 package recipes_test
 
-// This file checks the "Rolling" column in rename-a-key.md, by having old code retry the orders that new code began.
+// This file checks the "Rolling" column in rename-a-key.md, by having old code retry the orders
+// that new code began.
 
 import (
 	"context"

@@ -28,8 +28,8 @@ func (s *shop) correctToNotRun(key string) {
 	s.idem("resolve", key, "--replace", "--fence", fence, "--not-run", "--yes", "--why", "it had no effect")
 }
 
-// startAtMostOncePayouts returns a function that reserves funds, pays a provider that has no idempotency keys, and then
-// books or releases them.
+// startAtMostOncePayouts returns a function that reserves funds, pays a provider that has no
+// idempotency keys, and then books or releases them.
 func (s *shop) startAtMostOncePayouts() func(key string) error {
 	p := s.start()
 	payouts, ledger := p.op("payouts", idem.AtMostOnce, declines), p.op("ledger", idem.ExactlyOnce)
@@ -156,7 +156,8 @@ func TestDeclineOfAnRPCMustBeRecordedAsItsStatus(t *testing.T) {
 	expect(t, "charges", s.bank.charges(), "")
 }
 
-// The settler updates the row before it records the outcome, so a crash between the two repeats the update.
+// The settler updates the row before it records the outcome, so a crash between the two repeats the
+// update.
 func TestSettlerThatCrashesBooksOnceOnlyIfItChangesAPendingRow(t *testing.T) {
 	t.Parallel()
 	for update, wantLedger := range map[string]string{

@@ -1,6 +1,7 @@
-// Package recipes_test follows the advice that the manual gives in prose, and checks the result in a ledger.
-// It covers the recipes that go around a record, by using a new key, forgetting a key, or supplying an outcome,
-// and those that change a key, a scope, a fingerprint, or a stored type in a running service.
+// Package recipes_test follows the advice that the manual gives in prose, and checks the result in
+// a ledger. It covers the recipes that go around a record, by using a new key, forgetting a key, or
+// supplying an outcome, and those that change a key, a scope, a fingerprint, or a stored type in a
+// running service.
 package recipes_test
 
 import (
@@ -41,7 +42,8 @@ var buildCommand = sync.OnceValues(func() (string, error) {
 	return path, nil
 })
 
-// A shop is what outlives a process: a PostgreSQL schema with a ledger and a clock, a provider, and a log.
+// A shop is what outlives a process: a PostgreSQL schema with a ledger and a clock, a provider, and
+// a log.
 type shop struct {
 	t    *testing.T
 	dsn  string
@@ -50,7 +52,8 @@ type shop struct {
 	log  testenv.Log
 }
 
-// The schema precedes pg_catalog in the search path, so its functions replace the server's clock for every client.
+// The schema precedes pg_catalog in the search path, so its functions replace the server's clock
+// for every client.
 const shopSchema = `
 CREATE TABLE ledger (n serial, entry text);
 CREATE TABLE clock AS SELECT interval '0' AS ahead;
@@ -134,7 +137,8 @@ func (s *shop) listed(status string) (keys []string) {
 	return keys
 }
 
-// eachFault runs a subtest for each of the usual faults, in a shop whose provider has that fault next.
+// eachFault runs a subtest for each of the usual faults, in a shop whose provider has that fault
+// next.
 func eachFault(t *testing.T, test func(t *testing.T, s *shop, f fault)) {
 	t.Helper()
 	for _, f := range []fault{none, decline, lostReply, crash} {

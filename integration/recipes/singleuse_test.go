@@ -1,6 +1,7 @@
 package recipes_test
 
-// This file follows protect-a-function.md on work that may happen only once: a voucher, and a month's invoice.
+// This file follows protect-a-function.md on work that may happen only once: a voucher, and a
+// month's invoice.
 
 import (
 	"context"
@@ -12,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// redeemVoucher uses up a voucher at the provider and credits the account, in a new process. It runs first before that.
+// redeemVoucher uses up a voucher at the provider and credits the account, in a new process. It
+// runs first before that.
 func (s *shop) redeemVoucher(account string, first func(context.Context) error, opts ...idem.ExecuteOption) error {
 	p := s.start()
 	vouchers := p.op("vouchers", idem.AtLeastOnce, idem.WithRetention(idem.RetainForever))

@@ -42,7 +42,8 @@ func TestRenamedStepRunsAgainInEveryUnfinishedSaga(t *testing.T) {
 	expectNoHarm(t, map[string]deployment{"only for new orders": onlyForNewOrders(old, renamed)})
 }
 
-// The list has only the calls that Resume can finish, and these sagas wait for their clients instead.
+// The list has only the calls that Resume can finish, and these sagas wait for their clients
+// instead.
 func TestEmptyListOfUnfinishedCallsDoesNotMakeARenameSafe(t *testing.T) {
 	t.Parallel()
 	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {

@@ -1,6 +1,7 @@
 package recipes_test
 
-// This file follows the steps that switch a running service to idem, to idem.New, to Enlist, or to another store.
+// This file follows the steps that switch a running service to idem, to idem.New, to Enlist, or to
+// another store.
 
 import (
 	"context"
@@ -14,7 +15,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// withoutIdem is the old code, which finds its finished orders in the ledger. key chooses what it sends the provider.
+// withoutIdem is the old code, which finds its finished orders in the ledger. key chooses what it
+// sends the provider.
 func withoutIdem(p *process, key func(ctx context.Context, order string) string) endpoint {
 	return func(ctx context.Context, order string) (string, error) {
 		if strings.Contains(p.ledger(), order) {
@@ -127,7 +129,8 @@ func TestNewStoreAloneRecognizesTheOrdersThatRanOnBoth(t *testing.T) {
 	})
 }
 
-// leaveEnlistedKeys leaves a key in each state on a route that uses Enlist. Every customer but "rolled-back" has paid.
+// leaveEnlistedKeys leaves a key in each state on a route that uses Enlist. Every customer but
+// "rolled-back" has paid.
 func (s *shop) leaveEnlistedKeys() (customers []string) {
 	e := s.startEnlistingServer(idem.WithRetention(30 * day))
 	e.request("served")

@@ -41,7 +41,8 @@ func wrapping(name string, key idem.KeyFunc[string], opts ...idem.WrapOption) ve
 	return func(p *process) endpoint { return must(idem.Wrap(p.ordersOp(), name, key, p.fulfill, opts...)) }
 }
 
-// nestedInARequest makes a version's calls inside a call with Ann's scope, whose key is new every time.
+// nestedInARequest makes a version's calls inside a call with Ann's scope, whose key is new every
+// time.
 func nestedInARequest(inner version) version {
 	return func(p *process) endpoint {
 		requests := p.op("requests", idem.AtLeastOnce, declines)
@@ -61,7 +62,8 @@ func formerScopes(scopes ...string) idem.Option {
 // hadNoPrincipal is the guide's former key for a deployment that adds a principal.
 var hadNoPrincipal = idem.WithFormerKey(func(key string, scopes []string) (string, []string) { return key, scopes[:1] })
 
-// ordersOpWithFormerKey returns the operation for a transport. former is nil if there's no former key.
+// ordersOpWithFormerKey returns the operation for a transport. former is nil if there's no former
+// key.
 func (p *process) ordersOpWithFormerKey(former idem.Option) *idem.Operation {
 	if former == nil {
 		return p.ordersOp()
@@ -73,7 +75,8 @@ func principalNamed(name string) idemhttp.Option {
 	return idemhttp.WithPrincipal(func(*http.Request) (string, error) { return name, nil })
 }
 
-// serving is a version behind the HTTP middleware. former is nil unless its operation has a former key.
+// serving is a version behind the HTTP middleware. former is nil unless its operation has a former
+// key.
 func serving(path string, former idem.Option, opts ...idemhttp.Option) version {
 	return func(p *process) endpoint {
 		orders := p.ordersOpWithFormerKey(former)

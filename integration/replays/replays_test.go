@@ -1,4 +1,5 @@
-// Package replays_test runs the suite in internal/replaytest with the codecs, transforms, and types of other modules.
+// Package replays_test runs the suite in internal/replaytest with the codecs, transforms, and types
+// of other modules.
 package replays_test
 
 import (
@@ -21,7 +22,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// protoJSONCodec is a codec that a user might write. It takes only messages, but has no CheckType method to say so.
+// protoJSONCodec is a codec that a user might write. It takes only messages, but has no CheckType
+// method to say so.
 type protoJSONCodec struct{}
 
 var errNotAMessage = errors.New("the value isn't a message")
@@ -59,7 +61,8 @@ func TestEveryReceiverSeesWhatTheFirstCallerSaw(t *testing.T) {
 	t.Parallel()
 	compression, err := zstd.New(zstd.WithThreshold(1))
 	testenv.Must(t, err)
-	// The encoder makes a channel on first use, which mustn't belong to one of the suite's synctest bubbles.
+	// The encoder makes a channel on first use, which mustn't belong to one of the suite's synctest
+	// bubbles.
 	testenv.Must(t, testenv.ErrorOf(compression.Seal(nil, []byte("first use"), nil)))
 	compress := idem.WithTransforms(compression)
 	asProtobuf := idem.WithCodec(protobuf.New())
@@ -92,7 +95,8 @@ func TestEveryReceiverSeesWhatTheFirstCallerSaw(t *testing.T) {
 func TestCodecThatTakesOnlyMessagesNeedsNoTypeCheck(t *testing.T) {
 	t.Parallel()
 	noResult := replaytest.Result("no result", struct{}{}, func(struct{}) string { return "nothing" })
-	// A stored HTTP response isn't a message, and without CheckType, the middleware can't find that out at startup.
+	// A stored HTTP response isn't a message, and without CheckType, the middleware can't find that
+	// out at startup.
 	setting := replaytest.Setting{Options: with(idem.WithCodec(protoJSONCodec{})), OmitsIn: []string{"HTTP"}}
 	replaytest.Run(t, setting, messageWithOneof, noResult)
 }

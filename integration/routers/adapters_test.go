@@ -92,8 +92,9 @@ var adapters = map[string]func(rules.Middleware, handler) http.Handler{
 	},
 }
 
-// toFast serves a handler of fasthttp with net/http. Unlike Fiber's adaptor, it passes on the context and the body as
-// they are. Like fasthttp's server, it reuses each request's buffers for a later one.
+// toFast serves a handler of fasthttp with net/http. Unlike Fiber's adaptor, it passes on the
+// context and the body as they are. Like fasthttp's server, it reuses each request's buffers for a
+// later one.
 func toFast(serve fasthttp.RequestHandler) http.HandlerFunc {
 	contexts := sync.Pool{New: func() any { return new(fasthttp.RequestCtx) }}
 	return func(w http.ResponseWriter, r *http.Request) {

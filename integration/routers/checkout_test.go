@@ -1,6 +1,7 @@
 package routers_test
 
-// This file has the service in which owncontext_test.go tries each context that a handler can pass to idem.
+// This file has the service in which owncontext_test.go tries each context that a handler can pass
+// to idem.
 
 import (
 	"context"
@@ -198,7 +199,8 @@ func (c *checkout) serveCustomers(route checkoutRoute, source contextSource, use
 
 	served := map[string]bool{}
 	for _, c.customer = range []string{"ann", "ann", "bob"} {
-		// Each request has a new router, because gin would reuse a context that a database client may still be watching.
+		// Each request has a new router, because gin would reuse a context that a database client
+		// may still be watching.
 		app := source.build(protect, func(ctx context.Context) int {
 			served[c.customer] = true
 			c.refusals = errors.Join(c.refusals, use(ctx, c))
@@ -247,7 +249,8 @@ func actAfterCommit(ctx context.Context, c *checkout) error {
 	return idem.AfterCommit(ctx, func(context.Context) { c.effects.Add(1) })
 }
 
-// sendWithPurpose picks a key as idem's HTTP, gRPC, and Connect clients do, for a provider that acts once for each key.
+// sendWithPurpose picks a key as idem's HTTP, gRPC, and Connect clients do, for a provider that
+// acts once for each key.
 func sendWithPurpose(purpose string) contextUse {
 	return func(ctx context.Context, c *checkout) error {
 		key, err := bridge.OutgoingKey(idem.ContextWithPurpose(ctx, purpose))

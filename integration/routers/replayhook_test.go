@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// ginWithOuterErrorHandler responds to errors in earlier middleware, so the stored response has no body.
+// ginWithOuterErrorHandler responds to errors in earlier middleware, so the stored response has no
+// body.
 func ginWithOuterErrorHandler(protect rules.Middleware, fn handler) http.Handler {
 	app := gin.New()
 	app.Use(func(c *gin.Context) {

@@ -16,8 +16,9 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// Routers reuse their contexts, and Fiber also reuses the memory behind a request's strings. The memory store would keep
-// such a string as it is, so a later request could overwrite a key or response that idem didn't copy.
+// Routers reuse their contexts, and Fiber also reuses the memory behind a request's strings. The
+// memory store would keep such a string as it is, so a later request could overwrite a key or
+// response that idem didn't copy.
 func TestLaterRequestsDoNotChangeEarlierRecords(t *testing.T) {
 	t.Parallel()
 	eachAdapter(t, func(t *testing.T, name string) {
@@ -46,7 +47,8 @@ func TestLaterRequestsDoNotChangeEarlierRecords(t *testing.T) {
 	})
 }
 
-// If a reused connection breaks, net/http resends a request that has an Idempotency-Key header without telling its caller.
+// If a reused connection breaks, net/http resends a request that has an Idempotency-Key header
+// without telling its caller.
 func TestRequestThatTheTransportResendsIsReplayed(t *testing.T) {
 	t.Parallel()
 	eachAdapter(t, func(t *testing.T, name string) {
@@ -65,7 +67,8 @@ func TestRequestThatTheTransportResendsIsReplayed(t *testing.T) {
 		v := rules.Setup{Open: memory, Guarantee: idem.AtMostOnce, Build: build}.Serve(t)
 		v.Handler = func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "payment ", v.Runs.Load()) }
 
-		// The transport occasionally discards a healthy connection, so keep paying until it reuses one.
+		// The transport occasionally discards a healthy connection, so keep paying until it reuses
+		// one.
 		var reused atomic.Bool
 		ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(conn httptrace.GotConnInfo) {
 			if conn.Reused && !reused.Swap(true) {

@@ -24,8 +24,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// streamingServers stream each request's body, and respond with what their handler received. They omit the Date header,
-// for which fasthttp starts a goroutine that never exits.
+// streamingServers stream each request's body, and respond with what their handler received. They
+// omit the Date header, for which fasthttp starts a goroutine that never exits.
 var streamingServers = map[string]func(rules.Middleware) *fasthttp.Server{
 	"idemfiber2": func(protect rules.Middleware) *fasthttp.Server {
 		app := fiber2.New(fiber2.Config{StreamRequestBody: true, DisableDefaultDate: true})
@@ -64,7 +64,8 @@ func TestStreamedBodyThatIsCutOffLeavesItsKeyFree(t *testing.T) {
 	}
 }
 
-// Under ExactlyOnce, a request without a key is protected too, but idem doesn't read its body to the end.
+// Under ExactlyOnce, a request without a key is protected too, but idem doesn't read its body to
+// the end.
 func TestStreamedBodyThatHTTPMiddlewarePeekedAtReachesAProtectedHandler(t *testing.T) {
 	t.Parallel()
 	for router, newServer := range streamingServers {
@@ -115,7 +116,8 @@ func peekAtBody(next http.Handler) http.Handler {
 	})
 }
 
-// postOrder announces all of streamedOrder, sends that many of its bytes, and returns the raw response, if there is one.
+// postOrder announces all of streamedOrder, sends that many of its bytes, and returns the raw
+// response, if there is one.
 func postOrder(t *testing.T, server *fasthttp.Server, header string, sent int) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

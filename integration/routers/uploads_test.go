@@ -17,7 +17,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// onNetHTTP has the routers whose requests come from net/http's server. Fiber parses uploads itself.
+// onNetHTTP has the routers whose requests come from net/http's server. Fiber parses uploads
+// itself.
 var onNetHTTP = map[string]builder{
 	"net/http":  func(protect rules.Middleware, fn http.Handler) http.Handler { return protect(fn) },
 	"idemgin":   through("idemgin", nil),

@@ -33,7 +33,8 @@ type ordinaryHandler struct {
 	serve     unaryHandler
 	conflicts bool // under ExactlyOnce, its first transaction conflicts
 
-	// The handler behaves differently behind idem where differs returns true, for the reason in exception.
+	// The handler behaves differently behind idem where differs returns true, for the reason in
+	// exception.
 	differs   func(p protocol, g idem.Guarantee, hasKey bool) bool
 	exception string
 }
@@ -151,7 +152,8 @@ func (s *conflictingStore) Transact(ctx context.Context, p driver.TransactParams
 	})
 }
 
-// observe makes one call, and describes what the client receives. If op is nil, the server doesn't use idem.
+// observe makes one call, and describes what the client receives. If op is nil, the server doesn't
+// use idem.
 func (p protocol) observe(t *testing.T, op *idem.Operation, serve unaryHandler, key string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

@@ -146,8 +146,8 @@ func (s *transfers) serveConnect(op *idem.Operation, shared []sharedOption, clie
 	}
 }
 
-// send sends a request that's written in protobuf's text format. It returns the response's body, or the
-// error's reason and message.
+// send sends a request that's written in protobuf's text format. It returns the response's body, or
+// the error's reason and message.
 func (s *transfers) send(text string, metadataKeys ...string) string {
 	req := dynamicpb.NewMessage(transferType)
 	if err := prototext.Unmarshal([]byte(text), req); err != nil {
@@ -291,7 +291,8 @@ func TestUnusableKeyFieldIsRefusedAtStartup(t *testing.T) {
 	check(err, "not defined in a proto file")
 }
 
-// A custom codec or an earlier interceptor can supply a request of another type than the proto file declares.
+// A custom codec or an earlier interceptor can supply a request of another type than the proto file
+// declares.
 func TestUnreadableKeyFieldDoesNotLeaveACallUnprotected(t *testing.T) {
 	t.Parallel()
 	protect, err := idemgrpc.UnaryServerInterceptor(map[string]*idem.Operation{sendTransfer: operation(t, stores.Memory(t), idem.AtLeastOnce)},

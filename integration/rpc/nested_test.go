@@ -25,9 +25,8 @@ import (
 )
 
 // TestRequestWhoseNestedCallIsInProgressCanBeRetried has an HTTP handler that makes a gRPC call
-// whose key is in progress. Under AtLeastOnce the key of the request is released, under
-// ExactlyOnce its transaction is rolled back, and under AtMostOnce the outcome of the request is
-// unknown.
+// whose key is in progress. Under AtLeastOnce the key of the request is released, under ExactlyOnce
+// its transaction is rolled back, and under AtMostOnce the outcome of the request is unknown.
 func TestRequestWhoseNestedCallIsInProgressCanBeRetried(t *testing.T) {
 	t.Parallel()
 	for _, st := range allstores.Usual {

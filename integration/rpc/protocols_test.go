@@ -22,8 +22,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-// protocol selects the server and the client of a rule. Rules are written with the types of gRPC, which this file
-// translates for Connect.
+// protocol selects the server and the client of a rule. Rules are written with the types of gRPC,
+// which this file translates for Connect.
 type protocol string
 
 const nativeGRPC protocol = "grpc"

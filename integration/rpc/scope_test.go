@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-// TestSharedKeyCannotBeUsedForAnotherMessageType calls methods whose requests are all encoded as
-// an empty message.
+// TestSharedKeyCannotBeUsedForAnotherMessageType calls methods whose requests are all encoded as an
+// empty message.
 func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	t.Parallel()
 	const (

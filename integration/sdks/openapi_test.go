@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/replaytest"
 )
 
-// openapi-generator's nullable types keep their value, and whether it was set, in unexported fields.
+// openapi-generator's nullable types keep their value, and whether it was set, in unexported
+// fields.
 func TestOpenAPIGeneratorAccessorsAreReplayed(t *testing.T) {
 	t.Parallel()
 	identity := func(name, organization string) replaytest.Case {

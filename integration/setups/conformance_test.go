@@ -21,11 +21,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The SQL stores have WithPassiveHooks. Without it, a leased claim waits in the server for a transaction of its own process,
-// and loses that time from its lease; see docs/reference/sql.md. The random programs run with the option and without it.
+// The SQL stores have WithPassiveHooks. Without it, a leased claim waits in the server for a
+// transaction of its own process, and loses that time from its lease; see docs/reference/sql.md.
+// The random programs run with the option and without it.
 
-// conformancePoolSize keeps the suite below the 400 connections that PostgreSQL allows all packages together.
-// The nine contention cases run at once, with four pools each.
+// conformancePoolSize keeps the suite below the 400 connections that PostgreSQL allows all packages
+// together. The nine contention cases run at once, with four pools each.
 const conformancePoolSize = 6
 
 // opener opens a store on a table, or with a prefix.
@@ -77,7 +78,8 @@ func withOtelsql(d *production.Database) opener {
 
 var hostAndPort = regexp.MustCompile(`[\w.]+:\d+`)
 
-// harness returns a harness without transactions, and a function that returns the table of one of its stores.
+// harness returns a harness without transactions, and a function that returns the table of one of
+// its stores.
 func harness(dsn string, newTable func(testing.TB) string, open opener) (h conformance.Harness, tableOf func(driver.Driver) string) {
 	var tables sync.Map
 	tableOf = func(d driver.Driver) string {

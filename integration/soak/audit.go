@@ -8,8 +8,7 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// judge counts the answer of a call by its kind, and compares it with the
-// ledger.
+// judge counts the answer of a call by its kind, and compares it with the ledger.
 func (s *soak) judge(key string, g idem.Guarantee, res idem.Result[string], err error) {
 	n := &s.answers
 	e, ours := errors.AsType[*idem.Error](err)

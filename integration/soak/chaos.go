@@ -34,8 +34,8 @@ func (n *injected) total() int64 {
 	return n.before.Load() + n.lost.Load() + n.twice.Load() + n.delayed.Load() + n.cuts.Load() + n.stalls.Load() + n.outages.Load()
 }
 
-// Every few seconds, fail chooses a handle at random and makes all its requests fail for one to
-// two leases, until ctx ends. So the functions that run on this handle lose their leases.
+// Every few seconds, fail chooses a handle at random and makes all its requests fail for one to two
+// leases, until ctx ends. So the functions that run on this handle lose their leases.
 func (n *injected) fail(ctx context.Context, rng *rand.Rand) {
 	for wait.Sleep(ctx, between(rng, 3*time.Second, 10*time.Second)) {
 		out := &n.out[rng.IntN(handleCount)]
@@ -63,9 +63,9 @@ func (n *injected) counting(handle int, plan func(faults.Call) faults.CallFault)
 	}
 }
 
-// disturb disturbs connections until the context ends. It cuts all of them,
-// cuts one in the middle of a message, stops all replies until leases have
-// expired, or lets connections go silent and delivers their data late.
+// disturb disturbs connections until the context ends. It cuts all of them, cuts one in the middle
+// of a message, stops all replies until leases have expired, or lets connections go silent and
+// delivers their data late.
 func (n *injected) disturb(ctx context.Context, p *faults.Proxy, rng *rand.Rand) {
 	for wait.Sleep(ctx, between(rng, 300*time.Millisecond, 3*time.Second)) {
 		switch rng.IntN(8) {

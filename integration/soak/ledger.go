@@ -9,13 +9,12 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// patience is how long two runs of a key may overlap. After that, the earlier
-// run must have returned or been cancelled. Its context should end before its
-// lease does, but timers are late on a busy machine.
+// patience is how long two runs of a key may overlap. After that, the earlier run must have
+// returned or been cancelled. Its context should end before its lease does, but timers are late on
+// a busy machine.
 const patience = time.Second
 
-// ledger records what really happened to the keys of one store, independently
-// of the store.
+// ledger records what really happened to the keys of one store, independently of the store.
 type ledger struct {
 	mu      sync.Mutex
 	entries map[string]*entry
@@ -89,8 +88,8 @@ func (l *ledger) enter(ctx context.Context, key string, g idem.Guarantee, fence 
 	return a
 }
 
-// watch records a violation if the run does not learn in time that it has lost
-// its lease. It is called when another run of the key begins.
+// watch records a violation if the run does not learn in time that it has lost its lease. It is
+// called when another run of the key begins.
 func (l *ledger) watch(e *entry, a *attempt) {
 	if a.ctx.Err() != nil {
 		return
@@ -104,8 +103,7 @@ func (l *ledger) watch(e *entry, a *attempt) {
 	})
 }
 
-// effect accepts the effect of a run, unless a run with a higher fence has
-// already had its effect.
+// effect accepts the effect of a run, unless a run with a higher fence has already had its effect.
 func (l *ledger) effect(a *attempt) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -124,8 +122,8 @@ func (l *ledger) leave(a *attempt) {
 	delete(l.entries[a.key].active, a)
 }
 
-// recorded records that a caller got this stored outcome, and checks that the
-// outcome is consistent with the ledger.
+// recorded records that a caller got this stored outcome, and checks that the outcome is consistent
+// with the ledger.
 func (l *ledger) recorded(key string, g idem.Guarantee, outcome string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

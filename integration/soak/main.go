@@ -1,5 +1,5 @@
-// Command soak runs every driver for a long time while servers and connections
-// fail, and checks that the guarantees hold.
+// Command soak runs every driver for a long time while servers and connections fail, and checks
+// that the guarantees hold.
 //
 // It calls operations of each guarantee that a store supports. Several drivers share each store, to
 // simulate several processes. Requests fail, replies are lost, requests are sent twice, contexts

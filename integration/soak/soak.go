@@ -97,16 +97,15 @@ func run(ctx context.Context, c config) (*summary, error) {
 	return s, nil
 }
 
-// waitForAll waits until a function has run on each store, for at most a minute. On a busy machine, a short test
-// may otherwise end before that.
+// waitForAll waits until a function has run on each store, for at most a minute. On a busy machine,
+// a short test may otherwise end before that.
 func (s *summary) waitForAll(ctx context.Context) {
 	idle := func(one *soak) bool { return one.answers.fresh.Load() == 0 }
 	for n := 0; n < 600 && slices.ContainsFunc(s.stores, idle) && wait.Sleep(ctx, 100*time.Millisecond); n++ {
 	}
 }
 
-// watch measures memory and goroutines once a second, and prints the progress
-// once a minute.
+// watch measures memory and goroutines once a second, and prints the progress once a minute.
 func (s *summary) watch(ctx context.Context, progress io.Writer) {
 	for i := 1; wait.Sleep(ctx, time.Second); i++ {
 		var m runtime.MemStats
@@ -125,8 +124,9 @@ func (s *summary) watch(ctx context.Context, progress io.Writer) {
 	}
 }
 
-// settle waits up to settleTime for goroutines to end and for memory to be freed, and then checks for leaks of both.
-// A closed client stays in memory while a timer refers to it, which needs no goroutine.
+// settle waits up to settleTime for goroutines to end and for memory to be freed, and then checks
+// for leaks of both. A closed client stays in memory while a timer refers to it, which needs no
+// goroutine.
 func (s *summary) settle() {
 	for end := time.Now().Add(settleTime); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		s.goroutinesAfter, s.heapAfter = runtime.NumGoroutine(), heap()

@@ -22,8 +22,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// backend is one store, with several handles: drivers that share the store as separate
-// processes would.
+// backend is one store, with several handles: drivers that share the store as separate processes
+// would.
 type backend struct {
 	name        string
 	handles     []driver.Driver // their requests get faults
@@ -32,9 +32,9 @@ type backend struct {
 	effectTable *effectTable    // nil: the store does not support ExactlyOnce
 	closers     []func() error
 
-	// masters returns the servers that have the records now. After a failover,
-	// other servers have them. A failover can lose acknowledged writes, which
-	// is not a bug in the driver. masters is nil if the store cannot fail over.
+	// masters returns the servers that have the records now. After a failover, other servers have
+	// them. A failover can lose acknowledged writes, which is not a bug in the driver. masters is
+	// nil if the store cannot fail over.
 	masters func(ctx context.Context) string
 }
 
@@ -64,9 +64,8 @@ func (i *effectTable) effects(ctx context.Context, epoch string) (map[string]int
 	return counts, err
 }
 
-// close closes everything that was opened, and removes all references to it. A
-// closed client still has its buffers, 1 MiB for each connection, while
-// anything refers to it.
+// close closes everything that was opened, and removes all references to it. A closed client still
+// has its buffers, 1 MiB for each connection, while anything refers to it.
 func (b *backend) close() error {
 	var errs []error
 	for _, f := range slices.Backward(b.closers) {

@@ -27,7 +27,8 @@ import (
 // enlisting writes one row in a new enlisted transaction, and commits unless beforeCommit fails.
 type enlisting func(ctx context.Context, beforeCommit work) error
 
-// checkEnlisting rolls back, commits and fails, and retries. Then it checks that a job follows another key's commit.
+// checkEnlisting rolls back, commits and fails, and retries. Then it checks that a job follows
+// another key's commit.
 func checkEnlisting(t *testing.T, store *idemsql.Store, table string, transact enlisting) {
 	t.Helper()
 	log := new(testenv.Log)

@@ -11,8 +11,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// entOn returns a driver that sends each statement to the transaction in its context, or else to the pool.
-// docs/how-to/write-exactly-once.md tells readers to copy this file.
+// entOn returns a driver that sends each statement to the transaction in its context, or else to
+// the pool. docs/how-to/write-exactly-once.md tells readers to copy this file.
 func entOn(db *entsql.Driver) dialect.Driver { return entDriver{db} }
 
 type entDriver struct{ *entsql.Driver }

@@ -38,7 +38,8 @@ var errNoFunds = errors.New("the balance is too low")
 type withdrawal struct {
 	key     string
 	account int
-	// begun waits until all withdrawals from the account are in their transactions, so that none has the lock before that.
+	// begun waits until all withdrawals from the account are in their transactions, so that none
+	// has the lock before that.
 	begun func()
 }
 
@@ -90,7 +91,8 @@ func newLedger(t *testing.T, db *sql.DB) ledger {
 	return l
 }
 
-// withdraw locks the account and sums its entries. It sends its statements through an ORM's functions.
+// withdraw locks the account and sums its entries. It sends its statements through an ORM's
+// functions.
 func (l ledger) withdraw(w withdrawal, scan func(query string, into *int) error, exec func(statement string) error) error {
 	w.begun()
 	var id, balance int

@@ -17,7 +17,8 @@ import (
 
 const poolSize = 2
 
-// dsnWithHosts returns a DSN that lists the addresses. Its connect_timeout is as long as a session check.
+// dsnWithHosts returns a DSN that lists the addresses. Its connect_timeout is as long as a session
+// check.
 func dsnWithHosts(t *testing.T, server *url.URL, addresses ...string) string {
 	t.Helper()
 	var hosts, ports []string

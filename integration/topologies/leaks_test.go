@@ -115,8 +115,9 @@ func TestSessionChecksLeaveNothingBehindAPoolThatIsClosedDuringAnOutage(t *testi
 		testenv.Must(t, check())
 	}
 
-	// A connection that may be committing is left to the network, because closing it would make pgx cancel a
-	// commit that waits for a standby. Unlike a real network, the proxy never gives up on a connection itself.
+	// A connection that may be committing is left to the network, because closing it would make pgx
+	// cancel a commit that waits for a standby. Unlike a real network, the proxy never gives up on
+	// a connection itself.
 	await(func() error { return dialer.checkAtMost(len(pools) * poolSize) })
 	hosts[0].Cut()
 	await(func() error { return errors.Join(dialer.checkAtMost(0), goleak.Find(ignored...)) })

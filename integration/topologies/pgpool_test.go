@@ -65,8 +65,9 @@ func startPgpool(t *testing.T, server *url.URL) string {
 	return address
 }
 
-// The key stays locked until idem terminates the session whose connection hangs. Unless Pgpool-II recognizes that
-// statement, it concludes that the server shut down, and refuses every application from then on.
+// The key stays locked until idem terminates the session whose connection hangs. Unless Pgpool-II
+// recognizes that statement, it concludes that the server shut down, and refuses every application
+// from then on.
 func TestTerminatingAnOrphanedSessionDoesNotMakePgpoolDetachThePrimary(t *testing.T) {
 	t.Parallel()
 	for _, client := range clients {

@@ -9,13 +9,15 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Backlog summarizes the idem.Later jobs that have no outcome yet, whether they're waiting or running.
+// Backlog summarizes the idem.Later jobs that have no outcome yet, whether they're waiting or
+// running.
 type Backlog struct {
 	Calls int
 	Since time.Time // when the oldest job was stored
 }
 
-// add counts the record if it is a job without an outcome, and reports whether it is the oldest job so far.
+// add counts the record if it is a job without an outcome, and reports whether it is the oldest job
+// so far.
 func (b *Backlog) add(r *driver.Record) (oldest bool) {
 	if !r.Unfinished && r.State != driver.StateClaimed || !isJobKey(r.Key) {
 		return false

@@ -10,17 +10,21 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// Under idem.WithOwnTransaction, a record's status doesn't show whether its function runs again. A stuck or released key may have a
-// commit mark, which only Show looks for, because a list would need a query for each row.
+// Under idem.WithOwnTransaction, a record's status doesn't show whether its function runs again. A
+// stuck or released key may have a commit mark, which only Show looks for, because a list would
+// need a query for each row.
 
-// OmittedResult names what a retry receives after a commit without a result, both in Go and over a transport.
+// OmittedResult names what a retry receives after a commit without a result, both in Go and over a
+// transport.
 const OmittedResult = "ErrResultOmitted (response_omitted)"
 
-// separateCommitMark moves the commit mark, which the store lists as a step, from r.Steps to r.HasCommitMark. If the steps weren't
-// listed, it looks for the mark anyway, because an operator would take its absence to mean that nothing committed.
+// separateCommitMark moves the commit mark, which the store lists as a step, from r.Steps to
+// r.HasCommitMark. If the steps weren't listed, it looks for the mark anyway, because an operator
+// would take its absence to mean that nothing committed.
 func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation int64, stepsWereListed bool) error {
 	marks := traits.Of(s.driver).CommitMarks
-	// No step can finish after the commit, so if a real step has the same name, the mark is the later one.
+	// No step can finish after the commit, so if a real step has the same name, the mark is the
+	// later one.
 	position := -1
 	for i, step := range r.Steps {
 		if step.Name == enlist.MarkStepName {
@@ -42,18 +46,21 @@ func (s *Store) separateCommitMark(ctx context.Context, r *Record, generation in
 	return nil
 }
 
-// Committed reports whether the key's enlisted transaction is known to have committed. It's false for a record from a list.
+// Committed reports whether the key's enlisted transaction is known to have committed. It's false
+// for a record from a list.
 func (r Record) Committed() bool { return r.HasCommitMark || r.endedWithoutResult() }
 
-// CommittedWithoutResult reports whether a retry receives [OmittedResult] because the function crashed or failed after its commit.
+// CommittedWithoutResult reports whether a retry receives [OmittedResult] because the function
+// crashed or failed after its commit.
 func (r Record) CommittedWithoutResult() bool {
 	return r.endedWithoutResult() || r.HasCommitMark && (r.Status == Stuck || r.Status == Released)
 }
 
 func (r Record) endedWithoutResult() bool { return r.Outcome != nil && r.Outcome.OnlyCommitted }
 
-// ExplainCommit describes what a retry receives now that the key's transaction committed, as a lowercase
-// clause. It returns "" if there was no commit, or if the status's usual explanation still holds.
+// ExplainCommit describes what a retry receives now that the key's transaction committed, as a
+// lowercase clause. It returns "" if there was no commit, or if the status's usual explanation
+// still holds.
 func (r Record) ExplainCommit() string {
 	switch {
 	case r.CommittedWithoutResult():
@@ -71,12 +78,13 @@ func (r Record) ExplainCommit() string {
 	return ""
 }
 
-// CheckFinding returns [ErrCommitted] if f claims that the function didn't run even though r's transaction committed.
+// CheckFinding returns [ErrCommitted] if f claims that the function didn't run even though r's
+// transaction committed.
 func (r Record) CheckFinding(f Finding) error { return r.checkAction(f.action) }
 
 func (r Record) checkAction(action driver.ResolveAction) error {
-	// While the mark exists, the next call would only end the key again, and a stored result would be lost. Once the mark is purged,
-	// that call would repeat the writes.
+	// While the mark exists, the next call would only end the key again, and a stored result would
+	// be lost. Once the mark is purged, that call would repeat the writes.
 	if action == driver.ResolveNotRun && r.Committed() {
 		return ErrCommitted
 	}

@@ -2,14 +2,16 @@ package admin
 
 import "github.com/idem-go/idem/internal/outcome/envelope"
 
-// If a handler's response is lost to a router's timeout or a hijacked connection, idemhttp stores a 1xx
-// status in its place. Such a key is completed, but its retries receive a 409 rather than what's stored.
+// If a handler's response is lost to a router's timeout or a hijacked connection, idemhttp stores a
+// 1xx status in its place. Such a key is completed, but its retries receive a 409 rather than
+// what's stored.
 
-// statusOutcomeUnknown is the status that idemhttp stores if retries must receive outcome_unknown, usually because the
-// handler didn't enlist a transaction.
+// statusOutcomeUnknown is the status that idemhttp stores if retries must receive outcome_unknown,
+// usually because the handler didn't enlist a transaction.
 const statusOutcomeUnknown = 100
 
-// lostResponseStatus returns the status that stands in for a lost response, or 0 if o is any other outcome.
+// lostResponseStatus returns the status that stands in for a lost response, or 0 if o is any other
+// outcome.
 func lostResponseStatus(o *envelope.Outcome) int {
 	if o.Name != httpResponseTypeName || o.Kind != envelope.Value {
 		return 0
@@ -21,12 +23,12 @@ func lostResponseStatus(o *envelope.Outcome) int {
 	return status
 }
 
-// LostResponse reports whether the key's outcome only stands in for an HTTP response that was lost. It's
-// false for a record from a list.
+// LostResponse reports whether the key's outcome only stands in for an HTTP response that was lost.
+// It's false for a record from a list.
 func (r Record) LostResponse() bool { return r.Outcome != nil && r.Outcome.lostResponseStatus != 0 }
 
-// ExplainLostResponse describes what a retry receives in place of a lost response, as a lowercase clause. It
-// returns "" if no response was lost.
+// ExplainLostResponse describes what a retry receives in place of a lost response, as a lowercase
+// clause. It returns "" if no response was lost.
 func (r Record) ExplainLostResponse() string {
 	if !r.LostResponse() {
 		return ""

@@ -18,12 +18,12 @@ import (
 // maxMsgpackDepth is how deeply values encoded by package codec may be nested.
 const maxMsgpackDepth = 1000
 
-// maxNestedMapKeyDepth is how deeply map keys may be nested inside other map keys. Each level escapes the inner
-// key's JSON again, which can double its length.
+// maxNestedMapKeyDepth is how deeply map keys may be nested inside other map keys. Each level
+// escapes the inner key's JSON again, which can double its length.
 const maxNestedMapKeyDepth = 3
 
-// msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so that
-// a program can read the JSON into the same type.
+// msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so
+// that a program can read the JSON into the same type.
 type msgpackToJSON struct {
 	dec        *msgpack.Decoder
 	out        bytes.Buffer
@@ -118,8 +118,8 @@ func (t *msgpackToJSON) writeObject() error {
 	})
 }
 
-// writeElements writes a JSON array or object with n elements. Before each element, it calls name, which
-// returns the element's index or key. For an object, name also writes the key.
+// writeElements writes a JSON array or object with n elements. Before each element, it calls name,
+// which returns the element's index or key. For an object, name also writes the key.
 func (t *msgpackToJSON) writeElements(brackets string, n int, name func(i int) (string, error)) error {
 	t.out.WriteByte(brackets[0])
 	for i := range n {

@@ -16,8 +16,9 @@ type Name struct {
 	Key       string
 }
 
-// KeyOf returns the key under which a driver stores the record named n. Long operations, scopes, and keys are
-// shortened for storage. KeyOf also accepts the shortened form, because that's what [Store.List] returns.
+// KeyOf returns the key under which a driver stores the record named n. Long operations, scopes,
+// and keys are shortened for storage. KeyOf also accepts the shortened form, because that's what
+// [Store.List] returns.
 func KeyOf(n Name) driver.Key {
 	scope := n.Operation
 	if len(n.Scopes) > 0 || !isShortened(scope) {
@@ -48,19 +49,20 @@ func isShortened(s string) bool {
 	return len(s) == driver.MaxKeyPart && hashSuffixPattern.MatchString(s)
 }
 
-// stepGenerationPattern matches the generation that sits between the key and the path in a step's ID.
+// stepGenerationPattern matches the generation that sits between the key and the path in a step's
+// ID.
 var stepGenerationPattern = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)
 
-// isStepKey reports whether the key belongs to a step. A step's scope is its call's scope followed by an empty
-// part, and a call's own scope never has an empty part.
+// isStepKey reports whether the key belongs to a step. A step's scope is its call's scope followed
+// by an empty part, and a call's own scope never has an empty part.
 func isStepKey(k driver.Key) bool {
 	if !isShortened(k.Scope) {
 		parts, ok := identity.SplitParts(k.Scope)
 		return ok && len(parts) > 1 && parts[len(parts)-1] == ""
 	}
 
-	// The scope was shortened, so its empty last part may have been cut off. That happens only if its first part has about the maximum
-	// length.
+	// The scope was shortened, so its empty last part may have been cut off. That happens only if
+	// its first part has about the maximum length.
 	length, _, _ := strings.Cut(k.Scope, ":")
 	n, _ := strconv.Atoi(length)
 	nearlyFull := n+len("256:,0:,") >= driver.MaxKeyPart && n <= driver.MaxKeyPart

@@ -19,8 +19,8 @@ type Overview struct {
 	jobs jobsByOperationAndName
 }
 
-// Overview counts the records and returns the ones that are unknown, stuck, unfinished, damaged, or running. It
-// reads roughly size records, or all of them if size is [ScanAll].
+// Overview counts the records and returns the ones that are unknown, stuck, unfinished, damaged, or
+// running. It reads roughly size records, or all of them if size is [ScanAll].
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	l, err := driverAs[driver.Lister](s, "list")
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"unicode/utf16"
 )
 
-// Printable escapes the invisible characters in s, such as ones that control a terminal or change the text
-// direction. Keys need this because they come from untrusted clients.
+// Printable escapes the invisible characters in s, such as ones that control a terminal or change
+// the text direction. Keys need this because they come from untrusted clients.
 func Printable(s string) string {
 	s = strings.ToValidUTF8(s, "�")
 	if !strings.ContainsFunc(s, isUnprintable) {
@@ -38,7 +38,8 @@ func PrintableLines(text string) string {
 	return strings.Join(all, "\n")
 }
 
-// PrintableJSON is like [PrintableLines] for JSON. It uses JSON escape sequences, so the value stays the same.
+// PrintableJSON is like [PrintableLines] for JSON. It uses JSON escape sequences, so the value
+// stays the same.
 func PrintableJSON(text string) string {
 	var b strings.Builder
 	for _, r := range text {

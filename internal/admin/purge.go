@@ -11,9 +11,9 @@ import (
 // purgeBatchSize is how many records are deleted at a time, so that other writers do not wait long.
 const purgeBatchSize = 1000
 
-// Purge deletes all expired records, erases expired outcomes from records with a tombstone, and returns both
-// counts. It works in batches, and calls progress with each batch's size. It returns an error that wraps
-// [ErrUnsupported] if the store isn't a [driver.Purger].
+// Purge deletes all expired records, erases expired outcomes from records with a tombstone, and
+// returns both counts. It works in batches, and calls progress with each batch's size. It returns
+// an error that wraps [ErrUnsupported] if the store isn't a [driver.Purger].
 func (s *Store) Purge(ctx context.Context, progress func(records int)) (total driver.PurgeResult, err error) {
 	p, err := driverAs[driver.Purger](s, "purge")
 	if err != nil {
@@ -33,8 +33,9 @@ func (s *Store) Purge(ctx context.Context, progress func(records int)) (total dr
 	}
 }
 
-// EraseTombstones reads every record, erases the outcome from each one that's in its tombstone period, and
-// returns how many there were. Unlike [Store.Purge], it also finds outcomes that earlier versions stored.
+// EraseTombstones reads every record, erases the outcome from each one that's in its tombstone
+// period, and returns how many there were. Unlike [Store.Purge], it also finds outcomes that
+// earlier versions stored.
 func (s *Store) EraseTombstones(ctx context.Context, progress func(records int)) (tombstones int, err error) {
 	lister, err := driverAs[driver.Lister](s, "list")
 	if err != nil {

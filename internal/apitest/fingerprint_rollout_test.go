@@ -18,7 +18,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// These are the two deployments that change a fingerprint. Each accepts the other's, and both run during a rollout.
+// These are the two deployments that change a fingerprint. Each accepts the other's, and both run
+// during a rollout.
 var (
 	comparesAmount      = fingerprintsOf([]string{"Amount"}, []string{"Amount", "ID"})
 	comparesAmountAndID = fingerprintsOf([]string{"Amount", "ID"}, []string{"Amount"})
@@ -145,7 +146,8 @@ func TestSagaFindsItsCommitAfterARetryWithAFormerFingerprint(t *testing.T) {
 	}
 }
 
-// withoutFeatures is a minimal driver, which doesn't reserve a key for the request that finished a step.
+// withoutFeatures is a minimal driver, which doesn't reserve a key for the request that finished a
+// step.
 type withoutFeatures struct{ driver.Driver }
 
 func (w withoutFeatures) Capabilities() driver.Capabilities {

@@ -154,7 +154,8 @@ func TestRefusalsOfLaterNameLater(t *testing.T) {
 	}
 }
 
-// A claim that stores a call is revoked if its reply is lost. The revocation may arrive after the lease has expired.
+// A claim that stores a call is revoked if its reply is lost. The revocation may arrive after the
+// lease has expired.
 func TestCallOfLaterSurvivesALateRevocationOfAnEarlierTry(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
-// These tests check the table of lifetimes in docs/reference/guarantees.md. They spell out each limit instead of using idem's
-// constants, so that changing one fails a test. The cases that need a SQL store are in drivers/sql/internal/sqltest.
+// These tests check the table of lifetimes in docs/reference/guarantees.md. They spell out each
+// limit instead of using idem's constants, so that changing one fails a test. The cases that need a
+// SQL store are in drivers/sql/internal/sqltest.
 
 const (
 	day    = 24 * time.Hour
@@ -29,8 +30,8 @@ type lifetime struct {
 
 func lasts(limit time.Duration, opts ...idem.OperationOption) lifetime { return lifetime{limit, opts} }
 
-// aroundLimit runs test on a fake clock, with a pause that ends a second before the limit and with one that ends a second after it.
-// Each run starts over, because a retry can extend a record.
+// aroundLimit runs test on a fake clock, with a pause that ends a second before the limit and with
+// one that ends a second after it. Each run starts over, because a retry can extend a record.
 func aroundLimit(t *testing.T, name string, limit time.Duration, test func(t *testing.T, pause time.Duration, expired bool)) {
 	t.Helper()
 	for _, pause := range []time.Duration{limit - time.Second, limit + time.Second} {
@@ -41,7 +42,8 @@ func aroundLimit(t *testing.T, name string, limit time.Duration, test func(t *te
 	}
 }
 
-// wantRepeatedOnlyIf checks that an effect happened twice if its record expired, and once otherwise.
+// wantRepeatedOnlyIf checks that an effect happened twice if its record expired, and once
+// otherwise.
 func wantRepeatedOnlyIf[N int | int64](t *testing.T, expired bool, effect string, got N) {
 	t.Helper()
 	want := N(1)
@@ -61,7 +63,8 @@ func wantCall(t *testing.T, c *charge, op *idem.Operation, want error, opts ...i
 	}
 }
 
-// neverSent is a [spy.Hook] that leaves the store as it would be if the process crashed before the request.
+// neverSent is a [spy.Hook] that leaves the store as it would be if the process crashed before the
+// request.
 func neverSent(context.Context, func() error) error { return nil }
 
 func TestResultLastsForItsRetention(t *testing.T) {
@@ -328,7 +331,8 @@ func TestJobAndItsStepsLastUntilItEnds(t *testing.T) {
 
 func TestStepsOfACorrectedFailureLastTwoDays(t *testing.T) {
 	t.Parallel()
-	// A finished step is kept an extra hour (WithMaxLease), but by then, a step without a result is already refused.
+	// A finished step is kept an extra hour (WithMaxLease), but by then, a step without a result is
+	// already refused.
 	for name, c := range map[string]struct {
 		limit      time.Duration
 		retrySteps []string

@@ -24,7 +24,8 @@ const unknownLine = "idem: outcome unknown"
 
 func timesOut(context.Context) (int, error) { return 0, context.DeadlineExceeded }
 
-// collectingUnknown returns an option that appends each notice about an unknown outcome to the slice.
+// collectingUnknown returns an option that appends each notice about an unknown outcome to the
+// slice.
 func collectingUnknown(notices *[]idem.Notice) idem.Option {
 	return idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
 		if n.Kind == idem.NoticeOutcomeUnknown {

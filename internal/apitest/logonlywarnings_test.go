@@ -39,7 +39,8 @@ var (
 	errMailDown    = errors.New("the mail server is down")
 )
 
-// warnings describes each line of the log. A fence differs between runs, so it only says whether there's one.
+// warnings describes each line of the log. A fence differs between runs, so it only says whether
+// there's one.
 func (r *warningRecorder) warnings() (described []string) {
 	for _, line := range r.log.Lines("level=WARN") {
 		match := warningPattern.FindStringSubmatch(line)

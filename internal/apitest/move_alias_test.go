@@ -42,7 +42,8 @@ func TestGuideShowsTheTestedWayToMoveAnAlias(t *testing.T) {
 // serviceVersion is one deployed version of a service that moves its alias.
 type serviceVersion func(ctx context.Context, key string, fn func(context.Context) (string, error)) (string, error)
 
-// versionsOfAMove returns the versions before, during, and after the move. Each has its own operations, as a process would.
+// versionsOfAMove returns the versions before, during, and after the move. Each has its own
+// operations, as a process would.
 func versionsOfAMove(t *testing.T, oldStore, newStore driver.Driver, log *testenv.Log) (before, during, after serviceVersion) {
 	t.Helper()
 	open := func(store driver.Driver) *idem.Operation {

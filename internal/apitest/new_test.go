@@ -44,7 +44,8 @@ func answersOf(t *testing.T, build constructor, store driver.Driver, g idem.Guar
 	return append(answers, fmt.Sprint("a middleware without a principal: ", err))
 }
 
-// recordsOfCalls returns the keys, states and fingerprints in a store, without those of steps, whose keys contain a time.
+// recordsOfCalls returns the keys, states and fingerprints in a store, without those of steps,
+// whose keys contain a time.
 func recordsOfCalls(t *testing.T, store driver.Driver) (records []string) {
 	t.Helper()
 	lister, _ := driver.As[driver.Lister](store)

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/ratelog"
 )
 
-// Transports turn the call's error into an ordinary response, so only the operation's log can show it for all of them.
+// Transports turn the call's error into an ordinary response, so only the operation's log can show
+// it for all of them.
 func TestFailingReconcilerIsLoggedAtALimitedRate(t *testing.T) {
 	t.Parallel()
 	for cause, reconcile := range map[string]idem.ReconcileFunc{

@@ -156,7 +156,8 @@ func TestFailureInDoubtIsReportedOnce(t *testing.T) {
 	}
 }
 
-// failInDoubt leaves firstCart unfinished, after its caller has received errDeclined from a second run.
+// failInDoubt leaves firstCart unfinished, after its caller has received errDeclined from a second
+// run.
 func failInDoubt(t *testing.T, op *idem.Operation) (pay func(context.Context, cart) (int, error), last error) {
 	t.Helper()
 	failures := []error{context.DeadlineExceeded, errDeclined}

@@ -44,8 +44,8 @@ func TestFaultsChargeTwiceWithoutARerunWindow(t *testing.T) {
 	t.Error("got no second charge, want at least one")
 }
 
-// billWithFaults retries one invoice for weeks while processes, the store, and the provider fail. Then the faults end, and
-// a client and an operator finish the invoice.
+// billWithFaults retries one invoice for weeks while processes, the store, and the provider fail.
+// Then the faults end, and a client and an operator finish the invoice.
 func billWithFaults(t *testing.T, seed uint64, opts ...idem.OperationOption) (b *billing) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -151,7 +151,8 @@ func (b *billing) startProcess(store *faultyStore, fault chargeFault) (*idem.Ope
 	return op, wrapped
 }
 
-// settleUnknownOutcomes does what the runbook asks of an operator, and reports whether the invoice was listed.
+// settleUnknownOutcomes does what the runbook asks of an operator, and reports whether the invoice
+// was listed.
 func (b *billing) settleUnknownOutcomes() (listed bool) {
 	op, _ := b.startProcess(&faultyStore{Store: b.store}, chargeFault{})
 	for unknown, err := range op.Unknown(b.t.Context()) {
@@ -163,8 +164,8 @@ func (b *billing) settleUnknownOutcomes() (listed bool) {
 	return listed
 }
 
-// finish retries the invoice without faults. Each retry must succeed or leave the invoice listed, and an operator must not have to
-// settle it more than twice.
+// finish retries the invoice without faults. Each retry must succeed or leave the invoice listed,
+// and an operator must not have to settle it more than twice.
 func (b *billing) finish() {
 	_, collect := b.startProcess(&faultyStore{Store: b.store}, chargeFault{})
 	time.Sleep(time.Hour) // crashed processes' leases expire

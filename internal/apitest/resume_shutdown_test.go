@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
-// stopsDuringPostpone is a store whose process shuts down after a Postpone takes effect, but before the reply arrives.
+// stopsDuringPostpone is a store whose process shuts down after a Postpone takes effect, but before
+// the reply arrives.
 type stopsDuringPostpone struct {
 	*spy.Driver
 

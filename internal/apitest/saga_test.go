@@ -17,7 +17,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// returnForm builds the error that a saga returns from a decline and the error of a step or a call that failed after it.
+// returnForm builds the error that a saga returns from a decline and the error of a step or a call
+// that failed after it.
 type returnForm func(declined, unfinished error) error
 
 func joinBoth(declined, unfinished error) error { return errors.Join(declined, unfinished) }
@@ -75,7 +76,8 @@ func (s *saga) downAtFirst(name string, outage error) func(context.Context) erro
 	}
 }
 
-// slowAtFirst returns a service that moves money once, but whose first reply takes longer than its caller waits.
+// slowAtFirst returns a service that moves money once, but whose first reply takes longer than its
+// caller waits.
 func (s *saga) slowAtFirst(name string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if !s.isFirstAttempt(name) {
@@ -98,7 +100,8 @@ func failsWith(err error) func(context.Context) error {
 	return func(context.Context) error { return err }
 }
 
-// besideDecline runs other in parallel with a step that is declined after a moment. If cancels is true, the decline cancels other.
+// besideDecline runs other in parallel with a step that is declined after a moment. If cancels is
+// true, the decline cancels other.
 func besideDecline(ctx context.Context, cancels bool, other func(context.Context) error) (declined, otherErr error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -116,7 +119,8 @@ func besideDecline(ctx context.Context, cancels bool, other func(context.Context
 	return declined, otherErr
 }
 
-// fallsBack returns a saga that releases the funds if both of its providers decline. The first one does.
+// fallsBack returns a saga that releases the funds if both of its providers decline. The first one
+// does.
 func fallsBack(secondProvider func(*saga) func(context.Context) error) func(context.Context, *saga) error {
 	return func(ctx context.Context, s *saga) error {
 		err := sagaStep(ctx, "pay", func(ctx context.Context) error {
@@ -133,7 +137,8 @@ func fallsBack(secondProvider func(*saga) func(context.Context) error) func(cont
 	}
 }
 
-// cancelsQuote returns a saga that cancels a step without an effect. canceledErr returns the error of that step.
+// cancelsQuote returns a saga that cancels a step without an effect. canceledErr returns the error
+// of that step.
 func cancelsQuote(canceledErr func(context.Context) error) func(context.Context, *saga) error {
 	return func(ctx context.Context, s *saga) error {
 		return s.result(besideDecline(ctx, true, func(ctx context.Context) error {
@@ -208,7 +213,8 @@ var sagas = map[string]func(context.Context, *saga) error{
 	},
 }
 
-// sagaOutcome is what became of a saga that was called once, left to Resume for an hour, and then called again.
+// sagaOutcome is what became of a saga that was called once, left to Resume for an hour, and then
+// called again.
 type sagaOutcome struct {
 	Money       string // the movements, in order
 	KeyEnds     bool

@@ -32,8 +32,8 @@ func scoped(ids string) (opts []idem.ExecuteOption) {
 	return opts
 }
 
-// orderIn makes a call with WithOuterScope, whose result is the path. The path has a word for each call around it, with a
-// letter for each of its scopes. "^" stands for WithOuterScope.
+// orderIn makes a call with WithOuterScope, whose result is the path. The path has a word for each
+// call around it, with a letter for each of its scopes. "^" stands for WithOuterScope.
 func orderIn(t *testing.T, orders *idem.Operation, path string, opts ...idem.ExecuteOption) (string, error) {
 	t.Helper()
 	call := func(ctx context.Context) (string, error) {

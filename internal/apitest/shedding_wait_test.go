@@ -118,7 +118,8 @@ func (s pausingStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.C
 	return s.Pool.Claim(ctx, p)
 }
 
-// The calls are like webhooks, which no one retries, and their function writes to the store's database.
+// The calls are like webhooks, which no one retries, and their function writes to the store's
+// database.
 func TestCallsWaitOutAPauseThatAlsoHoldsUpTheirFunctions(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

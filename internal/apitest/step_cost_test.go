@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// BenchmarkFailedSteps runs a payroll in which a tenth of the steps fail. Ten times as many steps should cost ten times as much.
+// BenchmarkFailedSteps runs a payroll in which a tenth of the steps fail. Ten times as many steps
+// should cost ten times as much.
 func BenchmarkFailedSteps(b *testing.B) {
 	for _, c := range []struct {
 		name     string

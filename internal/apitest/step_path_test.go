@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// fallbackCases are what a function does after the wallet declined. None of them finishes a step or stores an outcome.
+// fallbackCases are what a function does after the wallet declined. None of them finishes a step or
+// stores an outcome.
 var fallbackCases = map[string]struct {
 	fallBack      func(ctx context.Context, cards *idem.Operation) error
 	mayHaveEffect bool

@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// journey is a function with three steps. It counts the runs of each step. fail
-// is called after each step with its number, and can make the function fail.
+// journey is a function with three steps. It counts the runs of each step. fail is called after
+// each step with its number, and can make the function fail.
 type journey struct {
 	steps [3]atomic.Int64
 	fail  func(after int) error
@@ -204,7 +204,8 @@ func TestStepOfAnotherRequestIsAMismatch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				// This store doesn't know which key a step belongs to, so after a crash, only the step can refuse another request.
+				// This store doesn't know which key a step belongs to, so after a crash, only the
+				// step can refuse another request.
 				store := spy.New(t)
 				op := operationOn(t, basicDriver{store}, idem.AtLeastOnce, allPermanent)
 				order := func(amount int, fail error) error {

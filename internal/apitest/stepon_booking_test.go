@@ -18,7 +18,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// bookkeeper is an ExactlyOnce operation that follows the clock of package synctest, and counts its commits.
+// bookkeeper is an ExactlyOnce operation that follows the clock of package synctest, and counts its
+// commits.
 type bookkeeper struct {
 	inMemoryTransactions
 
@@ -212,7 +213,8 @@ func TestFrozenRunDoesNotBookAfterItsBookingHasExpired(t *testing.T) {
 	})
 }
 
-// earlierRelease stores steps as the releases did that let the record of an interrupted step expire.
+// earlierRelease stores steps as the releases did that let the record of an interrupted step
+// expire.
 type earlierRelease struct{ *spy.Driver }
 
 func (s earlierRelease) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {

@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// Comparing two values of one of these types with == panics. For anyDetailError, that depends on its field's value.
+// Comparing two values of one of these types with == panics. For anyDetailError, that depends on
+// its field's value.
 type (
 	reasonListError struct{ Reasons []string }
 	fieldMapError   map[string]string

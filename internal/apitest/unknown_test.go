@@ -49,7 +49,8 @@ func firstErrorOfUnknown(ctx context.Context, op *idem.Operation) error {
 	return nil
 }
 
-// timeOutWithStepKey makes a call that times out, and returns the key that it would have sent, or else the replayed result.
+// timeOutWithStepKey makes a call that times out, and returns the key that it would have sent, or
+// else the replayed result.
 func timeOutWithStepKey(ctx context.Context, op *idem.Operation, key string, scopes ...string) (string, error) {
 	opts := []idem.ExecuteOption{idem.On(op)}
 	for _, scope := range scopes {
@@ -127,7 +128,8 @@ func settleEveryKindOfKey(t *testing.T, op *idem.Operation) {
 	}
 }
 
-// wantStoredName checks that the key and scopes are those of the request, or begin like them if they're long.
+// wantStoredName checks that the key and scopes are those of the request, or begin like them if
+// they're long.
 func wantStoredName(t *testing.T, u idem.UnknownOutcome, request []string) {
 	t.Helper()
 	matches := func(got, want string) bool {
@@ -299,7 +301,8 @@ func TestMistakeInSettlingIsAnError(t *testing.T) {
 	}
 }
 
-// repeatingLister lists one record on each page, repeats it, ignores the key space, and fails after a number of pages.
+// repeatingLister lists one record on each page, repeats it, ignores the key space, and fails after
+// a number of pages.
 type repeatingLister struct {
 	driver.Driver
 

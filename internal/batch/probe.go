@@ -25,8 +25,8 @@ func (k Kind) String() string {
 	return [kindCount]string{"claim", "completion", "step", "renewal", "read"}[k]
 }
 
-// Probe lets a test force a store to batch its requests, and check that the responses came from a batch. Outside
-// tests, stores have a nil *Probe, which does nothing.
+// Probe lets a test force a store to batch its requests, and check that the responses came from a
+// batch. Outside tests, stores have a nil *Probe, which does nothing.
 type Probe struct {
 	OnlyFull bool // requests wait until they fill a batch; set it before the store is opened
 	AnyLease bool // renewals are batched however short their lease is; likewise

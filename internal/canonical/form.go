@@ -2,16 +2,19 @@ package canonical
 
 import "strings"
 
-// Form is the canonical form of one value. It must come from [Append] or [AppendTree], because it's read without any checks.
+// Form is the canonical form of one value. It must come from [Append] or [AppendTree], because it's
+// read without any checks.
 //
-// A value's form doesn't depend on what surrounds it, so a document can be edited without decoding the parts that stay the same.
+// A value's form doesn't depend on what surrounds it, so a document can be edited without decoding
+// the parts that stay the same.
 type Form string
 
 // Null is the form of JSON's null.
 const Null Form = "null"
 
-// Open decodes the given number of outer levels of a [Form]'s objects and arrays. Every string that it reaches is decoded too,
-// while other values remain Forms. If tree isn't a Form, Open returns it unchanged.
+// Open decodes the given number of outer levels of a [Form]'s objects and arrays. Every string that
+// it reaches is decoded too, while other values remain Forms. If tree isn't a Form, Open returns it
+// unchanged.
 func Open(tree Tree, levels int) Tree {
 	if form, ok := tree.(Form); ok {
 		tree, _ = form.cutValue(levels)

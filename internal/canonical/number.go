@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// appendNumber appends a JSON number as its digits, without leading and
-// trailing zeros, and a power of ten: 120 is 12e1, 0.5 is 5e-1, and zero is
-// 0e0.
+// appendNumber appends a JSON number as its digits, without leading and trailing zeros, and a power
+// of ten: 120 is 12e1, 0.5 is 5e-1, and zero is 0e0.
 func appendNumber(dst []byte, text string) ([]byte, error) {
 	if isPositiveInteger(text) { // the usual case
 		digits := strings.TrimRight(text, "0")
@@ -53,7 +52,8 @@ func appendScaled(dst []byte, digits string, exponent int) []byte {
 	return appendInt(dst, exponent)
 }
 
-// appendInt appends n in decimal, with a shortcut for the single digit that most lengths and exponents have.
+// appendInt appends n in decimal, with a shortcut for the single digit that most lengths and
+// exponents have.
 func appendInt(dst []byte, n int) []byte {
 	if n >= 0 && n <= 9 {
 		return append(dst, '0'+byte(n))

@@ -7,15 +7,16 @@ import (
 )
 
 const (
-	// LocalCacheAge limits how stale a cached outcome can be, counting from when it was requested from the
-	// store.
+	// LocalCacheAge limits how stale a cached outcome can be, counting from when it was requested
+	// from the store.
 	LocalCacheAge = time.Minute
 
 	maxCachedOutcomeSize = 16 << 10 // in bytes
 )
 
-// cacheSnapshot keeps a stale reply out of the cache. If a key is forgotten while a request is in flight,
-// the reply may still contain the old outcome, and caching it would bring that outcome back.
+// cacheSnapshot keeps a stale reply out of the cache. If a key is forgotten while a request is in
+// flight, the reply may still contain the old outcome, and caching it would bring that outcome
+// back.
 type cacheSnapshot struct {
 	at      time.Time
 	version int64

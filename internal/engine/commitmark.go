@@ -9,9 +9,10 @@ import (
 	"github.com/idem-go/idem/internal/enlist"
 )
 
-// A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule. Every run but the first
-// looks for the key's commit mark, a row that exists only if an earlier run's transaction committed. If the mark
-// exists, the run skips the function and stores a success without a result. See package enlist.
+// A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule. Every run
+// but the first looks for the key's commit mark, a row that exists only if an earlier run's
+// transaction committed. If the mark exists, the run skips the function and stores a success
+// without a result. See package enlist.
 
 // commitMarkTimeout limits the wait for an open transaction that holds the mark.
 const commitMarkTimeout = 10 * time.Second
@@ -20,8 +21,8 @@ const earlierTxOpenDetail = "an earlier attempt's enlisted transaction may still
 	"connection; have the server end idle transactions; if this recurs, look for a slow store or a path that never commits or " +
 	"rolls back"
 
-// ErrCommittedWithoutResult explains the warning about a key that's completed without a result, because a run found
-// an earlier run's commit mark.
+// ErrCommittedWithoutResult explains the warning about a key that's completed without a result,
+// because a run found an earlier run's commit mark.
 var ErrCommittedWithoutResult = errors.New("the function crashed or failed after its enlisted transaction committed, so retries " +
 	"receive ErrResultOmitted (response_omitted); check that the request took effect and that the code after the commit ran; " +
 	"if it had no effect, " + enlistOnlyOne)
@@ -30,8 +31,8 @@ func (r *Run) commitMark() enlist.Mark {
 	return enlist.Mark{Key: r.Key, Generation: r.Generation, Token: r.token, Format: RecordFormat}
 }
 
-// findEarlierCommit checks whether an earlier run committed, in which case the function must not run again.
-// The ending is NotStarted if it may run.
+// findEarlierCommit checks whether an earlier run committed, in which case the function must not
+// run again. The ending is NotStarted if it may run.
 func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 	if s := r.engine.simulation; s != nil {
 		s.UsesOwnTransaction(r.Key, r.Generation)
@@ -56,20 +57,20 @@ func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 	return runResult{ending: NotStarted}, nil
 }
 
-// endWithoutResult completes a key that another run committed. That run left no result, so duplicates learn
-// only that it committed.
+// endWithoutResult completes a key that another run committed. That run left no result, so
+// duplicates learn only that it committed.
 func (r *Run) endWithoutResult(ctx context.Context) runResult {
 	r.Task.Notify(ctx, Notice{LogOnly: warningCommittedWithoutResult, Fence: r.Fence, Err: ErrCommittedWithoutResult})
 	return runResult{ending: Resolved, outcome: r.Task.EncodeCommit(r.Key)}
 }
 
-// followsEnlistedCommit is findEarlierCommit for an ExactlyOnce call. While a program switches an operation between
-// ExactlyOnce and Settings.OwnTransaction, another process may have run the same key with OwnTransaction and left a
-// commit mark. tx carries the call's transaction.
+// followsEnlistedCommit is findEarlierCommit for an ExactlyOnce call. While a program switches an
+// operation between ExactlyOnce and Settings.OwnTransaction, another process may have run the same
+// key with OwnTransaction and left a commit mark. tx carries the call's transaction.
 func (e *Engine) followsEnlistedCommit(tx context.Context, c *Call, token driver.Token, granted *driver.ClaimResult) (bool, error) {
-	// Skip the lookup on a key's first attempt. An ordinary call therefore costs no extra request, because a failed
-	// ExactlyOnce transaction rolls back its attempt count too. Also skip steps and resumable calls, which can't have
-	// a mark.
+	// Skip the lookup on a key's first attempt. An ordinary call therefore costs no extra request,
+	// because a failed ExactlyOnce transaction rolls back its attempt count too. Also skip steps
+	// and resumable calls, which can't have a mark.
 	if e.commitMarks == nil || granted.Attempt <= 1 || c.Step != nil || len(granted.Input) > 0 {
 		return false, nil
 	}

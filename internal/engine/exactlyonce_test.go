@@ -216,7 +216,8 @@ func TestTransactionThatBeginsTooLateDoesNotStayOpen(t *testing.T) {
 	})
 }
 
-// slowRollback is a database whose first transaction locks the key and hangs. Once canceled, it takes a moment to unlock the key.
+// slowRollback is a database whose first transaction locks the key and hangs. Once canceled, it
+// takes a moment to unlock the key.
 type slowRollback struct {
 	*database
 

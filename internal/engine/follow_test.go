@@ -150,7 +150,8 @@ func TestRetryIsNotRefusedAlongWithAnotherRequestThatUsesItsKey(t *testing.T) {
 
 type tenantKey struct{}
 
-// tenantStore keeps each tenant's records apart, like a client whose hook selects a schema from the context.
+// tenantStore keeps each tenant's records apart, like a client whose hook selects a schema from the
+// context.
 type tenantStore struct {
 	driver.Driver
 	traits.Holder
@@ -163,7 +164,8 @@ func (s tenantStore) tenantOf(ctx context.Context) string {
 }
 
 func (s tenantStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
-	// The delay lets a second call start following this one before the store reveals that it has tenants.
+	// The delay lets a second call start following this one before the store reveals that it has
+	// tenants.
 	time.Sleep(time.Millisecond)
 	p.Key.Scope += s.tenantOf(ctx)
 	return s.Driver.Claim(ctx, p)

@@ -14,8 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
-// amount calls Execute and returns the amount of the receipt, which is the
-// number of the run.
+// amount calls Execute and returns the amount of the receipt, which is the number of the run.
 func amount(t *testing.T, pay *charge, op *idem.Operation, key string, opts ...idem.ExecuteOption) int {
 	t.Helper()
 	got, err := idem.Execute(t.Context(), key, pay.run, append(opts, idem.On(op))...)
@@ -43,8 +42,8 @@ func TestCacheReturnsAnOutcomeThatAnotherProcessHasForgottenForAMinuteAtMost(t *
 	})
 }
 
-// A call is asking the store when Forget deletes the outcome. A call that
-// begins afterwards must not get the first call's answer.
+// A call is asking the store when Forget deletes the outcome. A call that begins afterwards must
+// not get the first call's answer.
 func TestCallAfterForgetDoesNotGetTheOldOutcomeFromAnotherCall(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]idem.OperationOption{"with a cache": {idem.WithLocalCache(10)}, "without": nil} {
@@ -75,8 +74,7 @@ func TestCallAfterForgetDoesNotGetTheOldOutcomeFromAnotherCall(t *testing.T) {
 	}
 }
 
-// A call that begins after Forget has returned must not get the deleted
-// outcome.
+// A call that begins after Forget has returned must not get the deleted outcome.
 func TestNoCallAfterForgetGetsTheOldOutcome(t *testing.T) {
 	t.Parallel()
 	const keys, forgets, readers = 4, 50, 4

@@ -63,8 +63,8 @@ func TestFunctionIsCancelledBeforeItsLeaseExpires(t *testing.T) {
 	}
 }
 
-// Three things happen at the same instant, in a random order: a renewal returns, the function uses its context, and the
-// lease is about to end.
+// Three things happen at the same instant, in a random order: a renewal returns, the function uses
+// its context, and the lease is about to end.
 func TestContextNeverBlocksWhenARenewalReturnsAtTheLastMoment(t *testing.T) {
 	t.Parallel()
 	for name, use := range map[string]func(context.Context){
@@ -193,8 +193,7 @@ func resolveNotRun(t *testing.T, op *idem.Operation) error {
 	return op.Resolve(t.Context(), "pay-42", idem.NotRun())
 }
 
-// leased lists a store whose leases must be renewed, and one whose leases need
-// no renewal.
+// leased lists a store whose leases must be renewed, and one whose leases need no renewal.
 var leased = map[string]func(testing.TB) driver.Driver{
 	"leased":    func(t testing.TB) driver.Driver { t.Helper(); return spy.New(t) },
 	"ephemeral": func(t testing.TB) driver.Driver { t.Helper(); return newMemory(t) },

@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// MarkUnknown gives up on an unfinished key by making its outcome unknown. The store keeps the input, so
-// Resume can still run the function if an operator resolves the key as not run. done is false if the key is
-// no longer unfinished.
+// MarkUnknown gives up on an unfinished key by making its outcome unknown. The store keeps the
+// input, so Resume can still run the function if an operator resolves the key as not run. done is
+// false if the key is no longer unfinished.
 func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	r, ok := driver.As[driver.Resolver](e.fullDriver)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
@@ -21,8 +21,8 @@ func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done
 	return res.Applied, err
 }
 
-// markUnknownByClaim is the fallback that works with every driver, and with an expired record. It claims
-// the key and completes it as uncertain, so it shows up in the record as one more run.
+// markUnknownByClaim is the fallback that works with every driver, and with an expired record. It
+// claims the key and completes it as uncertain, so it shows up in the record as one more run.
 func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: recordUpdateLease,

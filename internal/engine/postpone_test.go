@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
-// failAmbiguously leaves a call half done, and then fails in a way that its first run may have caused.
+// failAmbiguously leaves a call half done, and then fails in a way that its first run may have
+// caused.
 func failAmbiguously(ctx context.Context) error {
 	if attemptOf(ctx).Number() == 1 {
 		return failAfterAStep(ctx)

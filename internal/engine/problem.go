@@ -22,8 +22,8 @@ const (
 	Misuse                           // the program has a mistake
 )
 
-// Problem describes why a call has no result. The engine can't import package idem's error types, so
-// [Task.Error] converts it for the caller.
+// Problem describes why a call has no result. The engine can't import package idem's error types,
+// so [Task.Error] converts it for the caller.
 type Problem struct { //nolint:errname // Execute turns it into another error
 	Reason     Reason
 	Detail     string
@@ -36,8 +36,8 @@ type Problem struct { //nolint:errname // Execute turns it into another error
 // Error lets this package's functions return a Problem as an error.
 func (p *Problem) Error() string { return p.Detail }
 
-// StoreProblem classifies a driver's error. If ctx is done, it makes sure that the caller can find the
-// context's error in the result, since drivers don't always wrap it.
+// StoreProblem classifies a driver's error. If ctx is done, it makes sure that the caller can find
+// the context's error in the result, since drivers don't always wrap it.
 func StoreProblem(ctx context.Context, err error) *Problem {
 	switch {
 	case isAnyError(err, driver.ErrCorrupt, driver.ErrNewerFormat):
@@ -50,7 +50,8 @@ func StoreProblem(ctx context.Context, err error) *Problem {
 	return &Problem{Reason: StoreFailed, Err: err}
 }
 
-// contextEndedProblem wraps both the context's error and its cause, so that errors.Is matches either.
+// contextEndedProblem wraps both the context's error and its cause, so that errors.Is matches
+// either.
 func contextEndedProblem(ctx context.Context, reason Reason, detail string) *Problem {
 	err := ctx.Err()
 	if cause := context.Cause(ctx); cause != err { //nolint:errorlint // the very value

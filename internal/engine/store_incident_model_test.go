@@ -41,7 +41,8 @@ type incident struct {
 	Shutdown      time.Duration // when the process stops taking calls, and drains
 }
 
-// randomIncident returns the incident of a seed. The seed does not determine the jitter of idem's own retries.
+// randomIncident returns the incident of a seed. The seed does not determine the jitter of idem's
+// own retries.
 func randomIncident(seed uint64) incident {
 	r := rand.New(rand.NewPCG(seed, 0))
 	between := func(least, most time.Duration) time.Duration {
@@ -101,7 +102,8 @@ func (in *incident) transitAt(now time.Duration) transit {
 	return transit{reply: time.Millisecond}
 }
 
-// incidentStore is a store as one process reaches it during an incident. It has no pool, and the load does not slow it down.
+// incidentStore is a store as one process reaches it during an incident. It has no pool, and the
+// load does not slow it down.
 type incidentStore struct {
 	driver.Driver
 

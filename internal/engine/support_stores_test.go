@@ -19,7 +19,8 @@ func refusing(err error) spy.Hook {
 	return func(context.Context, func() error) error { return err }
 }
 
-// crashed drops a request with an error that the engine doesn't retry, which leaves the record as a crash would.
+// crashed drops a request with an error that the engine doesn't retry, which leaves the record as a
+// crash would.
 var crashed = refusing(driver.ErrLost)
 
 // withTraits replaces a store's traits.
@@ -83,8 +84,9 @@ func (d *editedReplies) Claim(ctx context.Context, p driver.ClaimParams) (driver
 	return res, err
 }
 
-// database simulates transactions by writing nothing until the commit. It takes no locks, so it doesn't stop concurrent duplicates,
-// and it stores a joined call's outcome without waiting for the outer commit.
+// database simulates transactions by writing nothing until the commit. It takes no locks, so it
+// doesn't stop concurrent duplicates, and it stores a joined call's outcome without waiting for the
+// outer commit.
 type database struct {
 	*spy.Driver
 	traits.Holder

@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// grantedTxClaim hands a granted claim from the driver's goroutine to the caller's. The driver keeps the
-// transaction open until the function's result arrives on result.
+// grantedTxClaim hands a granted claim from the driver's goroutine to the caller's. The driver
+// keeps the transaction open until the function's result arrives on result.
 type grantedTxClaim struct {
 	tx     context.Context //nolint:containedctx // the goroutine of the driver passes it to that of the call
 	claim  driver.ClaimResult
@@ -31,13 +31,13 @@ type pendingTransaction struct {
 	stopWaiting func() // tells the driver that nobody is waiting to run the function
 }
 
-// transact runs fn in the driver's transaction. The driver gets its own goroutine, so that the call can
-// return soon after ctx is done even if the server hangs. fn stays in the caller's goroutine, so that the
-// caller can recover its panics. If the store stops responding before fn is called, the transaction starts
-// over.
+// transact runs fn in the driver's transaction. The driver gets its own goroutine, so that the call
+// can return soon after ctx is done even if the server hangs. fn stays in the caller's goroutine,
+// so that the caller can recover its panics. If the store stops responding before fn is called, the
+// transaction starts over.
 //
-// A call that may have joined a transaction always waits for the driver. Otherwise, its caller could commit
-// half of the call, or use the connection while the driver still does.
+// A call that may have joined a transaction always waits for the driver. Otherwise, its caller
+// could commit half of the call, or use the connection while the driver still does.
 func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (res driver.TransactResult, err error) {
 	var t pendingTransaction
 	joined := inTransaction(ctx) // a guess, until the driver says whether it joined
@@ -66,9 +66,9 @@ func (e *Engine) transact(ctx context.Context, claim driver.ClaimParams, fn driv
 	return r.Result, r.Err
 }
 
-// beginTransaction starts a transaction and waits for the answer to its claim. It returns an error only if
-// limit ends while ctx is still live. The driver doesn't receive limit, because the function's context
-// derives from the driver's and has to keep the caller's deadline.
+// beginTransaction starts a transaction and waits for the answer to its claim. It returns an error
+// only if limit ends while ctx is still live. The driver doesn't receive limit, because the
+// function's context derives from the driver's and has to keep the caller's deadline.
 func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.ClaimParams) (pendingTransaction, error) {
 	grants := make(chan *grantedTxClaim)
 	waiting, leave := context.WithCancel(context.Background())
@@ -88,7 +88,8 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 				return driver.CompleteParams{}, driverCtx.Err()
 			}
 		})
-		// Canceling reads the caller's context, so do it before the caller continues. gin reuses its own context after a request.
+		// Canceling reads the caller's context, so do it before the caller continues. gin reuses
+		// its own context after a request.
 		done()
 		replies <- wait.Reply[driver.TransactResult]{Result: res, Err: err}
 	}(t.replies)
@@ -119,8 +120,8 @@ func receiveTxReply(ctx context.Context, replies <-chan wait.Reply[driver.Transa
 	return wait.Receive(ctx, replies)
 }
 
-// runFunction calls fn. If fn panics or calls runtime.Goexit, it waits for the driver to roll back before
-// letting that continue, so that whoever recovers doesn't find the transaction still open.
+// runFunction calls fn. If fn panics or calls runtime.Goexit, it waits for the driver to roll back
+// before letting that continue, so that whoever recovers doesn't find the transaction still open.
 func (g *grantedTxClaim) runFunction(ctx context.Context, fn driver.TransactFunc, replies <-chan wait.Reply[driver.TransactResult]) {
 	end, returned := functionResult{err: errFunctionDidNotReturn}, false
 	defer func() {

@@ -21,8 +21,9 @@ func amqpKind(err error) Kind {
 	return Other
 }
 
-// retriableKafkaCodes are the codes that https://kafka.apache.org/protocol#protocol_error_codes calls
-// retriable, plus the codes for an unknown server error, a rebalance, and a concurrent transaction.
+// retriableKafkaCodes are the codes that https://kafka.apache.org/protocol#protocol_error_codes
+// calls retriable, plus the codes for an unknown server error, a rebalance, and a concurrent
+// transaction.
 var retriableKafkaCodes = []int{
 	2, 3, 5, 6, 7, 8, 9, 13, 14, 15, 16, 19, 20, 41, 56, 70, 71, 72, 74, 75, 78, 80, 83, 84, 88, 89, 100, 103, 106, 133,
 	-1, 22, 25, 27, 51,

@@ -13,8 +13,9 @@ var errorClassifiers = [...]func(error) Kind{
 	amqpKind, kafkaKind, natsKind,
 }
 
-// Classify returns the [driver.FailureKind] of an error returned by a user's function, or KindUnknown. If any
-// error inside err is transient, so is err, because part of the work has no final result.
+// Classify returns the [driver.FailureKind] of an error returned by a user's function, or
+// KindUnknown. If any error inside err is transient, so is err, because part of the work has no
+// final result.
 func Classify(err error) driver.FailureKind {
 	kind := driver.KindUnknown
 	for _, part := range flattenErrors(err) {
@@ -38,7 +39,8 @@ func Classify(err error) driver.FailureKind {
 	return kind
 }
 
-// maxUnwrappedErrors limits how many errors are unwrapped, because an error may name itself as its cause.
+// maxUnwrappedErrors limits how many errors are unwrapped, because an error may name itself as its
+// cause.
 const maxUnwrappedErrors = 1000
 
 // flattenErrors returns err and all errors inside it, without nil pointers.
@@ -79,8 +81,8 @@ func directCauses(err error) []error {
 	return inner
 }
 
-// kindFromErrorMethods recognizes an error whose methods report that it's transient. A false result proves
-// nothing, since Temporary is false even for a refused connection.
+// kindFromErrorMethods recognizes an error whose methods report that it's transient. A false result
+// proves nothing, since Temporary is false even for a refused connection.
 func kindFromErrorMethods(err error) Kind {
 	for _, v := range valuesAtPaths(err,
 		"Timeout()", "Temporary()", "Retryable()", "RetryableError()", "IsRetryable()", "IsRetriable()", "SafeToRetry()") {

@@ -9,7 +9,8 @@ var (
 		"NetworkError", "NetworkTimeoutError", "ExceededTimeLimitError", "RetryableWriteError", "RetryableError",
 		"SystemOverloadedError", "TransientTransactionError", "UnknownTransactionCommitResult",
 	}
-	// The server adds labels only to some commands (https://www.mongodb.com/docs/manual/reference/error-codes/).
+	// The server adds labels only to some commands
+	// (https://www.mongodb.com/docs/manual/reference/error-codes/).
 	transientMongoCodes = []int{
 		6, 7, 89, 9001, // the network
 		91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // shutdowns and elections

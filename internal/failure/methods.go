@@ -3,8 +3,8 @@ package failure
 import "reflect"
 
 // methodLookups finds the methods that a [valuesAtPaths] path may name. Each name must be passed to
-// MethodByName as a constant. With a variable, the linker would keep every exported method in the user's
-// program.
+// MethodByName as a constant. With a variable, the linker would keep every exported method in the
+// user's program.
 var methodLookups = map[string]func(reflect.Value) reflect.Value{
 	"Code":           func(v reflect.Value) reflect.Value { return v.MethodByName("Code") },
 	"ErrorCode":      func(v reflect.Value) reflect.Value { return v.MethodByName("ErrorCode") },

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// valuesAtPaths reads the values at the given paths in err by reflection. A path consists of exported fields
-// and of methods in [methodLookups], which take no arguments, as in "GRPCStatus().Code()". A slice is expanded
-// into its elements.
+// valuesAtPaths reads the values at the given paths in err by reflection. A path consists of
+// exported fields and of methods in [methodLookups], which take no arguments, as in
+// "GRPCStatus().Code()". A slice is expanded into its elements.
 func valuesAtPaths(err error, paths ...string) []reflect.Value {
 	var found []reflect.Value //nolint:prealloc // most errors have none of the paths
 	for _, path := range paths {
@@ -57,7 +57,8 @@ func valuesAtPath(v reflect.Value, path string) []reflect.Value {
 	return found
 }
 
-// fieldOrMethodResult returns a field of v or the result of a method, or the zero Value if there is none.
+// fieldOrMethodResult returns a field of v or the result of a method, or the zero Value if there is
+// none.
 func fieldOrMethodResult(v reflect.Value, name string) reflect.Value {
 	defer func() { _ = recover() }() // the member may belong to a nil embedded pointer
 

@@ -27,7 +27,8 @@ var redisPrefixKinds = map[string]Kind{
 	"NOSCRIPT": Wrong, "BUSYGROUP": Other, "BUSYKEY": Other,
 }
 
-// redisMessageKinds classifies errors that have the generic ERR prefix by a substring of their message.
+// redisMessageKinds classifies errors that have the generic ERR prefix by a substring of their
+// message.
 var redisMessageKinds = []struct {
 	text string
 	kind Kind
@@ -52,7 +53,8 @@ func redisErrorKind(text string) Kind {
 			return m.kind
 		}
 	}
-	// Before Redis 7, an error in a script looks like "… @user_script: 1: -OOM command not allowed …".
+	// Before Redis 7, an error in a script looks like "… @user_script: 1: -OOM command not allowed
+	// …".
 	for word := range strings.FieldsSeq(text) {
 		if k, ok := redisPrefixKinds[strings.TrimPrefix(word, "-")]; ok {
 			return k

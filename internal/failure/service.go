@@ -42,8 +42,8 @@ var httpStatusPaths = []string{
 	"Response.StatusCode", "LastResponse.StatusCode", "ErrStatus.Code",
 }
 
-// httpStatusInTextPattern matches Stripe's and Twilio's errors for a response that isn't JSON, such as a load
-// balancer's error page.
+// httpStatusInTextPattern matches Stripe's and Twilio's errors for a response that isn't JSON, such
+// as a load balancer's error page.
 var httpStatusInTextPattern = regexp.MustCompile(
 	`^(?:Couldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
 
@@ -54,8 +54,8 @@ func httpStatus(err error) int {
 		return status
 	}
 
-	// Only the packages below keep an HTTP status in Code or Status. Elsewhere, those fields may hold a bank's
-	// reason for declining a card.
+	// Only the packages below keep an HTTP status in Code or Status. Elsewhere, those fields may
+	// hold a bank's reason for declining a card.
 	paths := httpStatusPaths
 	switch {
 	case DeclaredIn(err, "google.golang.org/api"):
@@ -118,8 +118,8 @@ func hasTransientCode(err error) bool {
 	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(transientServiceCodes, code) })
 }
 
-// rpcKind classifies a gRPC or Connect status (https://grpc.io/docs/guides/status-codes/). The transient codes
-// are the same ones that idem's interceptors don't store.
+// rpcKind classifies a gRPC or Connect status (https://grpc.io/docs/guides/status-codes/). The
+// transient codes are the same ones that idem's interceptors don't store.
 func rpcKind(err error) Kind {
 	for _, code := range valuesAtPaths(err, "GRPCStatus().Code()", "Code()") {
 		if !code.CanUint() || !DeclaredIn(code.Interface(), "google.golang.org/grpc", "connectrpc.com/connect", "github.com/bufbuild/connect-go") {
@@ -127,8 +127,8 @@ func rpcKind(err error) Kind {
 		}
 		switch code.Uint() {
 		case 1, 2, 4, 8, 10, 12, 13, 14, 15:
-			// Canceled, Unknown, DeadlineExceeded, ResourceExhausted, Aborted, Unimplemented, Internal,
-			// Unavailable, DataLoss
+			// Canceled, Unknown, DeadlineExceeded, ResourceExhausted, Aborted, Unimplemented,
+			// Internal, Unavailable, DataLoss
 			return Unavailable
 		case 3, 5, 6, 9, 11: // InvalidArgument, NotFound, AlreadyExists, FailedPrecondition, OutOfRange
 			return Rejected

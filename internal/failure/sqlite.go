@@ -3,8 +3,8 @@ package failure
 // SQLiteClient is the SQLite client's import path.
 const SQLiteClient = "modernc.org/sqlite"
 
-// SQLite classifies a SQLite error. It checks which package the error comes from, because the application's own
-// errors may have a Code method too.
+// SQLite classifies a SQLite error. It checks which package the error comes from, because the
+// application's own errors may have a Code method too.
 func SQLite(err error) Kind {
 	kind, _ := findInChain(err, func(err error) (Kind, bool) {
 		if DeclaredIn(err, "github.com/mattn/go-sqlite3") {
@@ -19,8 +19,8 @@ func SQLite(err error) Kind {
 	return kind
 }
 
-// sqliteCodeKind classifies a result code (https://www.sqlite.org/rescode.html). An extended code's low byte is
-// its primary code.
+// sqliteCodeKind classifies a result code (https://www.sqlite.org/rescode.html). An extended code's
+// low byte is its primary code.
 func sqliteCodeKind(code int) Kind {
 	switch code & 0xff {
 	case 5, 6: // BUSY, LOCKED
@@ -32,8 +32,8 @@ func sqliteCodeKind(code int) Kind {
 	case 19: // CONSTRAINT
 		return Constraint
 	case 3, 4, 7, 8, 9, 10, 11, 14, 15, 17, 22, 23, 26:
-		// PERM, ABORT, NOMEM, READONLY, INTERRUPT, IOERR, CORRUPT, CANTOPEN,
-		// PROTOCOL, SCHEMA, NOLFS, AUTH, NOTADB
+		// PERM, ABORT, NOMEM, READONLY, INTERRUPT, IOERR, CORRUPT, CANTOPEN, PROTOCOL, SCHEMA,
+		// NOLFS, AUTH, NOTADB
 		return Unavailable
 	case 1, 2, 12, 20, 21, 25: // ERROR, INTERNAL, NOTFOUND, MISMATCH, MISUSE, RANGE
 		return Wrong

@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// transientErrnos are operating system errors that may not recur in another run, because they mean that the
-// network failed or the machine ran out of a resource.
+// transientErrnos are operating system errors that may not recur in another run, because they mean
+// that the network failed or the machine ran out of a resource.
 var transientErrnos = [...]syscall.Errno{
 	syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ENETUNREACH, syscall.EHOSTUNREACH,
 	syscall.ENETDOWN, syscall.ENETRESET, syscall.ENOTCONN, syscall.ENOBUFS, syscall.ESTALE, syscall.EBUSY,

@@ -15,8 +15,9 @@ import (
 	"time"
 )
 
-// This file generates the requests behind testdata/fingerprints.txt. Changing a value, the order of the random choices, or
-// even a type's name invalidates that fixture, so cover new shapes with a new generator and fixture.
+// This file generates the requests behind testdata/fingerprints.txt. Changing a value, the order of
+// the random choices, or even a type's name invalidates that fixture, so cover new shapes with a
+// new generator and fixture.
 
 type (
 	unexported[T any] struct{ value T }

@@ -6,17 +6,19 @@ import (
 	"unicode/utf8"
 )
 
-// hexPrefix starts the hexadecimal form of a key or scope, which operators see and type. That form is never stored.
+// hexPrefix starts the hexadecimal form of a key or scope, which operators see and type. That form
+// is never stored.
 const hexPrefix = "hex:"
 
-// NeedsHex reports whether a key or scope is shown in hexadecimal: JSON can't hold it because it isn't UTF-8, a command line can't
-// hold it because it contains a zero byte, or it would be mistaken for the hexadecimal form of another one.
+// NeedsHex reports whether a key or scope is shown in hexadecimal: JSON can't hold it because it
+// isn't UTF-8, a command line can't hold it because it contains a zero byte, or it would be
+// mistaken for the hexadecimal form of another one.
 func NeedsHex(name string) bool {
 	return !utf8.ValidString(name) || strings.Contains(name, "\x00") || DecodeHex(name) != name
 }
 
-// EncodeHex returns the hexadecimal form of a key or scope if it needs one, and otherwise the name itself. Different names never
-// have the same result.
+// EncodeHex returns the hexadecimal form of a key or scope if it needs one, and otherwise the name
+// itself. Different names never have the same result.
 func EncodeHex(name string) string {
 	if !NeedsHex(name) {
 		return name

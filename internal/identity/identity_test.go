@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The stored form of a key never changes, so that a later version of idem finds the
-// records of an earlier one.
+// The stored form of a key never changes, so that a later version of idem finds the records of an
+// earlier one.
 
 func TestStoredFormOfKeysDoesNotChange(t *testing.T) {
 	t.Parallel()

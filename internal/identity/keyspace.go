@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// minKeptLength is how many leading bytes [Shorten] always keeps. They're followed by the rest of a character, a tilde, and the hash.
+// minKeptLength is how many leading bytes [Shorten] always keeps. They're followed by the rest of a
+// character, a tilde, and the hash.
 const minKeptLength = driver.MaxKeyPart - 2*sha256.Size - utf8.UTFMax
 
 // KeySpace recognizes the stored scopes of one key space.
@@ -31,13 +32,15 @@ func (s KeySpace) Contains(scope string) bool {
 // MayBeCutOff reports whether the name is so long that a shortened scope may not contain all of it.
 func (s KeySpace) MayBeCutOff() bool { return len(s.nestedPrefix) > minKeptLength }
 
-// IsCutOffIn reports whether the stored scope was shortened in the middle of a name that may be the key space's.
+// IsCutOffIn reports whether the stored scope was shortened in the middle of a name that may be the
+// key space's.
 func (s KeySpace) IsCutOffIn(scope string) bool {
 	return s.MayBeCutOff() && len(scope) == driver.MaxKeyPart && !s.Contains(scope) && strings.HasPrefix(scope, s.nestedPrefix[:minKeptLength])
 }
 
-// NestedScopes returns the scopes within the key space, outermost first. Unlike [SplitScopes], it accepts a shortened scope, whose
-// last element is then what's left of the scope that was cut off, followed by the hash.
+// NestedScopes returns the scopes within the key space, outermost first. Unlike [SplitScopes], it
+// accepts a shortened scope, whose last element is then what's left of the scope that was cut off,
+// followed by the hash.
 func (s KeySpace) NestedScopes(scope string) (scopes []string) {
 	rest, isNested := strings.CutPrefix(scope, s.nestedPrefix)
 	if !isNested {

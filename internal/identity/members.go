@@ -48,8 +48,8 @@ var jsonFieldsOf = shape.Cached(func(t reflect.Type) []jsonField {
 	return members
 })
 
-// flattenFields returns t's fields, including any in the structs that it embeds. outer lists the structs that t
-// is itself embedded in.
+// flattenFields returns t's fields, including any in the structs that it embeds. outer lists the
+// structs that t is itself embedded in.
 func flattenFields(t reflect.Type, outer []reflect.Type) []jsonField {
 	if slices.Contains(outer, t) {
 		return nil
@@ -92,8 +92,8 @@ func tagName(f reflect.StructField) string {
 	return name
 }
 
-// marshalMethod names the method that encoding/json uses to encode a value of type t, or returns "" if there's
-// none. It finds a pointer-receiver method only if the value is addressable.
+// marshalMethod names the method that encoding/json uses to encode a value of type t, or returns ""
+// if there's none. It finds a pointer-receiver method only if the value is addressable.
 func marshalMethod(t reflect.Type, addressable bool) string {
 	if addressable {
 		t = reflect.PointerTo(t)
@@ -129,8 +129,9 @@ var needsJSONCorrection = shape.Cached(func(t reflect.Type) bool {
 	})
 })
 
-// hasLockChanOrFunc reports whether a type contains locks, channels or functions, as a connection does. Other
-// goroutines may change the unexported fields of such a value, so they must not be read.
+// hasLockChanOrFunc reports whether a type contains locks, channels or functions, as a connection
+// does. Other goroutines may change the unexported fields of such a value, so they must not be
+// read.
 var hasLockChanOrFunc = shape.Cached(func(t reflect.Type) bool {
 	return shape.Contains(t, func(t reflect.Type) bool {
 		if t.Kind() == reflect.Struct {
@@ -140,8 +141,8 @@ var hasLockChanOrFunc = shape.Cached(func(t reflect.Type) bool {
 	}, func(t reflect.Type) bool { return marshalMethod(t, true) != "" })
 })
 
-// holdsOnlyData reports whether a struct's unexported fields hold plain data, as a price's do, rather than
-// references to other objects, such as a parent or a client.
+// holdsOnlyData reports whether a struct's unexported fields hold plain data, as a price's do,
+// rather than references to other objects, such as a parent or a client.
 var holdsOnlyData = shape.Cached(func(t reflect.Type) bool {
 	refers := func(t reflect.Type) bool {
 		return t.Kind() == reflect.Interface || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct

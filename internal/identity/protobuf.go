@@ -17,8 +17,9 @@ func isProtobufOneofCase(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && t.NumField() == 1 && strings.Contains(t.Field(0).Tag.Get("protobuf"), ",oneof")
 }
 
-// correctProtobufAny corrects the JSON for an Any. If its message contains a map, the serialized order is
-// random, so the unpacked message is compared instead. An unknown message's bytes are left as they are.
+// correctProtobufAny corrects the JSON for an Any. If its message contains a map, the serialized
+// order is random, so the unpacked message is compared instead. An unknown message's bytes are left
+// as they are.
 func (c *jsonCorrector) correctProtobufAny(v reflect.Value, doc jsonNode, at valueLocation) (jsonNode, error) {
 	message := unpackProtobufAny(v)
 	if !containsMultiEntryMap(message, 0) {
@@ -37,8 +38,8 @@ func unpackProtobufAny(v reflect.Value) reflect.Value {
 	return results[0].Elem()
 }
 
-// containsMultiEntryMap reports whether part of a message contains a map with several entries. packed counts
-// the Any messages that enclose v.
+// containsMultiEntryMap reports whether part of a message contains a map with several entries.
+// packed counts the Any messages that enclose v.
 func containsMultiEntryMap(v reflect.Value, packed int) bool {
 	switch v.Kind() { //nolint:exhaustive // values of other kinds have no parts
 	case reflect.Pointer, reflect.Interface:

@@ -1,4 +1,5 @@
-// Released programs stored the fingerprints in these tables, so never change a row to match new code.
+// Released programs stored the fingerprints in these tables, so never change a row to match new
+// code.
 
 package identity_test
 

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// New returns a function that finds the key at the path. It returns an error if In cannot have that path.
+// New returns a function that finds the key at the path. It returns an error if In cannot have that
+// path.
 func New[In any](path string) (func(In) (string, error), error) {
 	t := reflect.TypeFor[In]()
 	names := strings.Split(path, ".")
@@ -39,8 +40,8 @@ func New[In any](path string) (func(In) (string, error), error) {
 	}, nil
 }
 
-// fieldOrEntryType returns the type of the named struct field or map entry. For an interface it returns t, because the type is only
-// known when there is a value.
+// fieldOrEntryType returns the type of the named struct field or map entry. For an interface it
+// returns t, because the type is only known when there is a value.
 func fieldOrEntryType(t reflect.Type, name string) (reflect.Type, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()

@@ -15,8 +15,9 @@ type skipReportingCodec interface {
 	DecodeSkipping(data []byte, v any) (skipped bool, err error)
 }
 
-// Decode decodes a stored value into the pointer v, and watches for signs of a renamed field. If a stored field's
-// value was dropped while one of v's fields had no stored value, it returns the dropped field's name.
+// Decode decodes a stored value into the pointer v, and watches for signs of a renamed field. If a
+// stored field's value was dropped while one of v's fields had no stored value, it returns the
+// dropped field's name.
 func Decode(c codec.Codec, stored []byte, v any) (dropped string, err error) {
 	s, ok := c.(skipReportingCodec)
 	parse := treeParserFor(c.Name())
@@ -50,8 +51,8 @@ func hasAddedMember(before, after valueTree) bool {
 	return false
 }
 
-// hasOmittedZeroField reports whether v has a zero field that the codec with the given tag does not store.
-// depth limits how far it looks into v.
+// hasOmittedZeroField reports whether v has a zero field that the codec with the given tag does not
+// store. depth limits how far it looks into v.
 func hasOmittedZeroField(v reflect.Value, tag string, depth int) bool {
 	if depth == 0 {
 		return false

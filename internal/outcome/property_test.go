@@ -262,8 +262,7 @@ func (g maker) time() time.Time {
 	return at.In(time.FixedZone([]string{"", "UTC", "CET"}[g.one(3)], (g.one(47)-23)*1800))
 }
 
-// same returns an error that says how two values of a type differ, or nil if
-// they are equal.
+// same returns an error that says how two values of a type differ, or nil if they are equal.
 func same(a, b reflect.Value) error {
 	differ := fmt.Errorf("%v is not %v", a, b)
 	if t, ok := reflect.TypeAssert[time.Time](a); ok {
@@ -325,8 +324,8 @@ func same(a, b reflect.Value) error {
 	return nil
 }
 
-// sameEntries compares two maps. It compares their keys with the function same, because a
-// decoded time may not be == to the original.
+// sameEntries compares two maps. It compares their keys with the function same, because a decoded
+// time may not be == to the original.
 func sameEntries(a, b reflect.Value) error {
 	if a.Len() != b.Len() {
 		return fmt.Errorf("%d entries are not %d", a.Len(), b.Len())

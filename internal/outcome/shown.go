@@ -14,9 +14,9 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// decodeAdminJSON sets v from package admin's JSON rendering of MessagePack, and reports whether it succeeded.
-// Unlike encoding/json, that rendering ignores json tags, uses base64 for all bytes and for types that encode
-// themselves, and puts JSON in map keys.
+// decodeAdminJSON sets v from package admin's JSON rendering of MessagePack, and reports whether it
+// succeeded. Unlike encoding/json, that rendering ignores json tags, uses base64 for all bytes and
+// for types that encode themselves, and puts JSON in map keys.
 func decodeAdminJSON(data []byte, v reflect.Value) bool {
 	if !v.CanSet() {
 		return false
@@ -92,7 +92,8 @@ func decodeAdminList(elements []json.RawMessage, v reflect.Value) bool {
 	return true
 }
 
-// decodeAdminScalar sets v from a JSON scalar. It tries each MessagePack value that package admin would show as data.
+// decodeAdminScalar sets v from a JSON scalar. It tries each MessagePack value that package admin
+// would show as data.
 func decodeAdminScalar(data []byte, v reflect.Value) bool {
 	var candidates []any
 	var text string

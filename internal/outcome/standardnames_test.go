@@ -48,9 +48,11 @@ func TestRawJSONIsReadUnderItsNameInEveryVersionOfGo(t *testing.T) {
 	}
 }
 
-// knownAliases lists the standard library's exported aliases, with their targets as the source spells them.
+// knownAliases lists the standard library's exported aliases, with their targets as the source
+// spells them.
 var knownAliases = map[string]string{
-	// This was a type of its own in a version of Go that idem supports, so movedStandardTypes has it.
+	// This was a type of its own in a version of Go that idem supports, so movedStandardTypes has
+	// it.
 	"encoding/json.RawMessage": "jsontext.Value",
 
 	// These became aliases too, but results can't have an interface type with methods.

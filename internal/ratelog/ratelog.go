@@ -12,7 +12,8 @@ const (
 	Period = 10 * time.Second
 )
 
-// Limit decides which lines are logged. The zero value is ready to use, and it's safe for concurrent use.
+// Limit decides which lines are logged. The zero value is ready to use, and it's safe for
+// concurrent use.
 type Limit struct {
 	mu             sync.Mutex
 	periodEnd      time.Time // when the current period ends
@@ -21,9 +22,9 @@ type Limit struct {
 	omittedLines   int // the lines left out since sumUp was last called
 }
 
-// Allow reports whether a line may be logged. It allows only the first line about each subject in a period, unless
-// the subject is empty. If a period has too many lines, sumUp is called at the end of it with the number that were
-// dropped.
+// Allow reports whether a line may be logged. It allows only the first line about each subject in a
+// period, unless the subject is empty. If a period has too many lines, sumUp is called at the end
+// of it with the number that were dropped.
 func (l *Limit) Allow(subject string, sumUp func(omitted int)) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"github.com/idem-go/idem/internal/record"
 )
 
-// The conformance suite tests the rules through the drivers. These tests cover what it cannot reach: the exact end of
-// each period, the limits of the numbers, and records that only a correction or another clock leaves.
+// The conformance suite tests the rules through the drivers. These tests cover what it cannot
+// reach: the exact end of each period, the limits of the numbers, and records that only a
+// correction or another clock leaves.
 
 // The fixtures count in milliseconds. Their lease, retention and tombstone end at these times.
 const (

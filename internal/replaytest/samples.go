@@ -24,7 +24,8 @@ func Result[T any](name string, value T, view func(T) string) Sample[T] {
 	return Sample[T]{Name: name, Value: value, View: func(value T, _ error) string { return view(value) }}
 }
 
-// TypedFailure returns a sample for a function that fails with a registered error of type E. fields returns what the program reads.
+// TypedFailure returns a sample for a function that fails with a registered error of type E. fields
+// returns what the program reads.
 func TypedFailure[E error](name string, failure E, fields func(E) any) Sample[struct{}] {
 	return Sample[struct{}]{
 		Name: name, Err: fmt.Errorf("pay: %w", failure), Declare: []idem.OperationOption{idem.Replayable[E]("declined")},
@@ -82,7 +83,8 @@ func asJSON[T any](value T) string {
 
 func results() []Case {
 	tax, noTax := int64(7), int64(0)
-	// A replay would get the rules from time.Local if the zones matched, so this is a zone that few machines use.
+	// A replay would get the rules from time.Local if the zones matched, so this is a zone that few
+	// machines use.
 	zone, err := time.LoadLocation("Australia/Lord_Howe")
 	if err != nil {
 		panic(err)

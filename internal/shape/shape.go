@@ -1,5 +1,6 @@
 // Package shape finds the data in a Go value that an encoding does not see, such as unexported
-// fields. Fingerprints use it to tell requests apart, and codecs to notice what a replay would lack.
+// fields. Fingerprints use it to tell requests apart, and codecs to notice what a replay would
+// lack.
 package shape
 
 import (
@@ -41,8 +42,9 @@ func Addressable(v reflect.Value) reflect.Value {
 	return copied
 }
 
-// Field returns a field of the struct v in a form whose methods can be called even if the field is unexported. It
-// returns the zero Value if the field is behind a nil embedded pointer. The caller must not modify the field.
+// Field returns a field of the struct v in a form whose methods can be called even if the field is
+// unexported. It returns the zero Value if the field is behind a nil embedded pointer. The caller
+// must not modify the field.
 func Field(v reflect.Value, index []int) reflect.Value {
 	field, err := Addressable(v).FieldByIndexErr(index)
 	if err != nil || field.CanInterface() {
@@ -71,8 +73,8 @@ func Opaque(t reflect.Type) bool {
 	})
 }
 
-// NoData reports whether values of type t are irrelevant to a request or result. That's true of locks, loggers,
-// contexts, and the metadata that the AWS SDK adds to each response.
+// NoData reports whether values of type t are irrelevant to a request or result. That's true of
+// locks, loggers, contexts, and the metadata that the AWS SDK adds to each response.
 func NoData(t reflect.Type) bool {
 	base := Deref(t)
 	switch base.PkgPath() {
@@ -86,8 +88,8 @@ func NoData(t reflect.Type) bool {
 	return t.Kind() == reflect.Interface && t.Implements(reflect.TypeFor[context.Context]())
 }
 
-// DataFields returns the fields of the struct t that may hold data. It omits fields whose types match [NoData],
-// protobuf's bookkeeping fields, and unexported fields tagged "-".
+// DataFields returns the fields of the struct t that may hold data. It omits fields whose types
+// match [NoData], protobuf's bookkeeping fields, and unexported fields tagged "-".
 func DataFields(t reflect.Type) []reflect.StructField { return cachedDataFields(t) }
 
 var cachedDataFields = Cached(func(t reflect.Type) []reflect.StructField {
@@ -133,8 +135,8 @@ func Contains(t reflect.Type, match, skip func(reflect.Type) bool) bool {
 	return false
 }
 
-// Promoted reports whether t is a struct that inherits the named method from an embedded field. It recognizes such
-// a method by its compiler-generated wrapper.
+// Promoted reports whether t is a struct that inherits the named method from an embedded field. It
+// recognizes such a method by its compiler-generated wrapper.
 func Promoted(t reflect.Type, method string) bool {
 	if t.Kind() != reflect.Struct || !slices.ContainsFunc(Fields(t), func(f reflect.StructField) bool { return Provides(f, method) }) {
 		return false

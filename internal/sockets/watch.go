@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// Watched holds the sockets of a SQL store that was opened by URL. The store watches every statement sent over
-// them, including the user's own.
+// Watched holds the sockets of a SQL store that was opened by URL. The store watches every
+// statement sent over them, including the user's own.
 type Watched struct {
 	Sockets *Set
 
-	// AskAfter is how long a socket waits before the store asks the server which statements are running.
+	// AskAfter is how long a socket waits before the store asks the server which statements are
+	// running.
 	AskAfter time.Duration
 	// Timeout is how long a socket waits for a completely unresponsive server.
 	Timeout time.Duration
@@ -22,8 +23,8 @@ type stallWatcher struct {
 	report    func(*Wait)
 }
 
-// Watch calls report for each read or write that takes longer than after, replacing any previous watcher.
-// Handshakes have their own limit.
+// Watch calls report for each read or write that takes longer than after, replacing any previous
+// watcher. Handshakes have their own limit.
 func (s *Set) Watch(after time.Duration, report func(*Wait)) {
 	s.stallWatcher.Store(&stallWatcher{threshold: after, report: report})
 }
@@ -67,7 +68,8 @@ func (w *Wait) reportIfPending() {
 	}
 }
 
-// monotonicTime is a time on the monotonic clock, as the duration since the program began. It is never 0.
+// monotonicTime is a time on the monotonic clock, as the duration since the program began. It is
+// never 0.
 type monotonicTime = time.Duration
 
 var programStart = time.Now().Add(-time.Second)

@@ -1,9 +1,11 @@
 // Package sqldial lets a SQL store that was opened by URL watch its own sockets.
 //
-// Package stores/internal/sqlpool passes an [Option] along with idemsql's own options, and package idemsql looks for it.
-// idemsql exports no such option, because only package sockets can create the sockets that it needs.
+// Package stores/internal/sqlpool passes an [Option] along with idemsql's own options, and package
+// idemsql looks for it. idemsql exports no such option, because only package sockets can create the
+// sockets that it needs.
 //
-// This isn't part of package sockets, because the Redis store uses that package and must not link database/sql.
+// This isn't part of package sockets, because the Redis store uses that package and must not link
+// database/sql.
 package sqldial
 
 import (
@@ -12,8 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/sockets"
 )
 
-// Dialer opens connections for a store that was opened by URL, which lets the store's watchdog observe their
-// sockets.
+// Dialer opens connections for a store that was opened by URL, which lets the store's watchdog
+// observe their sockets.
 type Dialer struct {
 	sockets.Watched
 

@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// Certificates returns a folder with certificates. For each name it has NAME.crt, NAME.key, and both in NAME.pem.
+// Certificates returns a folder with certificates. For each name it has NAME.crt, NAME.key, and
+// both in NAME.pem.
 //
 //	ca      a private authority
 //	server  issued by ca for the name localhost, and for no IP address

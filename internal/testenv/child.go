@@ -8,11 +8,12 @@ import (
 	"testing"
 )
 
-// Child is a role that the test binary can play in a child process. Its value is the name of the environment variable
-// that carries the task, as JSON.
+// Child is a role that the test binary can play in a child process. Its value is the name of the
+// environment variable that carries the task, as JSON.
 type Child[Task any] string
 
-// Main returns at once, unless this process is such a child. Then it calls run and exits. Call it first in TestMain.
+// Main returns at once, unless this process is such a child. Then it calls run and exits. Call it
+// first in TestMain.
 func (c Child[Task]) Main(run func(Task) error) {
 	encoded := os.Getenv(string(c))
 	if encoded == "" {
@@ -34,7 +35,8 @@ func (c Child[Task]) Main(run func(Task) error) {
 	os.Exit(0)
 }
 
-// Command returns the command that starts a child with the task. The child is killed when the test ends.
+// Command returns the command that starts a child with the task. The child is killed when the test
+// ends.
 func (c Child[Task]) Command(tb testing.TB, task Task) *exec.Cmd {
 	tb.Helper()
 

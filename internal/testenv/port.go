@@ -8,15 +8,15 @@ import (
 )
 
 // These constants define the range of ports that [Port] returns. The ports are below the range that
-// operating systems use for outgoing connections. A Redis cluster node also uses its port plus 10,000,
-// which is below that range too.
+// operating systems use for outgoing connections. A Redis cluster node also uses its port plus
+// 10,000, which is below that range too.
 const (
 	firstPort = 20_000
 	ports     = 2_700
 )
 
-// Port returns a TCP port of 127.0.0.1 on which the test may start a server, several times if necessary. Until the test
-// ends, no other caller of Port gets it, in any process.
+// Port returns a TCP port of 127.0.0.1 on which the test may start a server, several times if
+// necessary. Until the test ends, no other caller of Port gets it, in any process.
 func Port(tb testing.TB) int {
 	tb.Helper()
 
@@ -25,7 +25,8 @@ func Port(tb testing.TB) int {
 	for _, offset := range rand.Perm(ports) {
 		port := firstPort + offset
 
-		// The UDP port with the same number serves as a lock: it keeps other callers of Port from choosing this port.
+		// The UDP port with the same number serves as a lock: it keeps other callers of Port from
+		// choosing this port.
 		claim, err := config.ListenPacket(tb.Context(), "udp4", loopback(port))
 		if err != nil {
 			continue

@@ -22,7 +22,8 @@ type Private struct {
 
 var exported = regexp.MustCompile(`(?m)^export IDEM_TEST_[A-Z]+='(.*)'$`)
 
-// NewPrivate starts a server with scripts/services, the same script that is used for the shared servers.
+// NewPrivate starts a server with scripts/services, the same script that is used for the shared
+// servers.
 func NewPrivate(tb testing.TB, name Name) *Private {
 	tb.Helper()
 	Backend(tb, name)
@@ -44,7 +45,8 @@ func (p *Private) Up() {
 	p.DSN = m[1]
 }
 
-// InContainer reports whether the server runs in a container, which loses its data when it is killed.
+// InContainer reports whether the server runs in a container, which loses its data when it is
+// killed.
 func (p *Private) InContainer() bool {
 	p.tb.Helper()
 	return strings.Contains(p.services("status"), "container")

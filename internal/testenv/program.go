@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// NeedProgram skips the test if the program is not in the PATH. If the variable CI is set, the test fails instead.
+// NeedProgram skips the test if the program is not in the PATH. If the variable CI is set, the test
+// fails instead.
 func NeedProgram(tb testing.TB, name string) {
 	tb.Helper()
 	if _, err := exec.LookPath(name); err == nil {

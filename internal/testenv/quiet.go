@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Quiet returns a writer for the log of a program. It copies the log to the output of the test, and fails the test if
-// the program logs a warning.
+// Quiet returns a writer for the log of a program. It copies the log to the output of the test, and
+// fails the test if the program logs a warning.
 func Quiet(tb testing.TB) io.Writer { return quiet{tb} }
 
 // warning matches the level as a word, because random IDs can contain its letters.

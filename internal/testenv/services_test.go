@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// runServices runs a command line that calls scripts/services. The script gets its own set of servers, and doesn't see the
-// variables of the shared ones.
+// runServices runs a command line that calls scripts/services. The script gets its own set of
+// servers, and doesn't see the variables of the shared ones.
 func runServices(t *testing.T, env []string, commandLine ...string) (string, error) {
 	t.Helper()
 	// Cleanup functions run after the test's context is canceled.
@@ -94,7 +94,8 @@ func TestServicesOnMacOSUseDockerOrSayWhatIsMissing(t *testing.T) {
 	}
 }
 
-// macOSEnvironment returns variables with which bash lacks timeout, setsid, and flock, and uname reports macOS.
+// macOSEnvironment returns variables with which bash lacks timeout, setsid, and flock, and uname
+// reports macOS.
 func macOSEnvironment(t *testing.T, docker string) []string {
 	t.Helper()
 	dir := t.TempDir()

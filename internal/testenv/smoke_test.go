@@ -14,8 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// minConnections is how many connections the contention tests of several
-// packages need at the same time.
+// minConnections is how many connections the contention tests of several packages need at the same
+// time.
 const minConnections = 300
 
 func TestSQLiteAnswers(t *testing.T) {

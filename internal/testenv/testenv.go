@@ -1,8 +1,10 @@
-// Package testenv tells a test which server to use. It reads environment variables, and is for tests only.
+// Package testenv tells a test which server to use. It reads environment variables, and is for
+// tests only.
 //
-// Each server has a variable, such as IDEM_TEST_POSTGRES. `scripts/services up` starts the servers, and
-// `scripts/services env` prints their variables. A test is skipped if the variable of its server is not set. It fails
-// instead if IDEM_TEST_REQUIRE, a list such as "sqlite,postgres", names the server.
+// Each server has a variable, such as IDEM_TEST_POSTGRES. `scripts/services up` starts the servers,
+// and `scripts/services env` prints their variables. A test is skipped if the variable of its
+// server is not set. It fails instead if IDEM_TEST_REQUIRE, a list such as "sqlite,postgres", names
+// the server.
 package testenv
 
 import (
@@ -43,12 +45,12 @@ const (
 // allVariable is set by `make test-all`.
 const allVariable = "IDEM_TEST_ALL"
 
-// All reports whether `make test-all` runs the tests: all servers, in all configurations, however long it takes. Otherwise
-// each server is tested once, in its usual configuration.
+// All reports whether `make test-all` runs the tests: all servers, in all configurations, however
+// long it takes. Otherwise each server is tested once, in its usual configuration.
 func All() bool { return os.Getenv(allVariable) != "" }
 
-// Size returns its second argument under `make test-all`, and its first otherwise. Tests use it for the number of their
-// repetitions.
+// Size returns its second argument under `make test-all`, and its first otherwise. Tests use it for
+// the number of their repetitions.
 func Size(usual, all int) int {
 	if All() {
 		return all
@@ -57,7 +59,8 @@ func Size(usual, all int) int {
 	return usual
 }
 
-// SkipUnlessAll skips the test unless `make test-all` runs it. The skip message includes the given reason.
+// SkipUnlessAll skips the test unless `make test-all` runs it. The skip message includes the given
+// reason.
 func SkipUnlessAll(tb testing.TB, why string) {
 	tb.Helper()
 
@@ -69,8 +72,9 @@ func SkipUnlessAll(tb testing.TB, why string) {
 // moreVariable is set by `make test-more`.
 const moreVariable = "IDEM_TEST_MORE"
 
-// SkipUnlessMore skips the test unless `make test-more` or `make test-all` runs it. It is for tests that would make a newcomer
-// wait, because they build programs, wait for real timeouts or try very many cases. The skip message includes the given reason.
+// SkipUnlessMore skips the test unless `make test-more` or `make test-all` runs it. It is for tests
+// that would make a newcomer wait, because they build programs, wait for real timeouts or try very
+// many cases. The skip message includes the given reason.
 func SkipUnlessMore(tb testing.TB, why string) {
 	tb.Helper()
 
@@ -79,8 +83,9 @@ func SkipUnlessMore(tb testing.TB, why string) {
 	}
 }
 
-// UseMemory makes the tests of a package keep their temporary files in memory, if /dev/shm has room for them. Call it in
-// TestMain of packages that use SQLite: waiting for commits to reach a disk can make a test a hundred times slower.
+// UseMemory makes the tests of a package keep their temporary files in memory, if /dev/shm has room
+// for them. Call it in TestMain of packages that use SQLite: waiting for commits to reach a disk
+// can make a test a hundred times slower.
 func UseMemory() {
 	const memory = "/dev/shm"
 
@@ -104,9 +109,10 @@ var names = []Name{
 	Mongo, MongoReplicas, MongoSharded, Mongod, DynamoDB,
 }
 
-// Backend returns the address of the named server, or the path of a new SQLite file. If the server is not available, it
-// skips the test, or fails it if IDEM_TEST_REQUIRE names the server. The tests of several packages use a server at the same
-// time, so each needs unique names for its tables and keys.
+// Backend returns the address of the named server, or the path of a new SQLite file. If the server
+// is not available, it skips the test, or fails it if IDEM_TEST_REQUIRE names the server. The tests
+// of several packages use a server at the same time, so each needs unique names for its tables and
+// keys.
 func Backend(tb testing.TB, name Name) string {
 	tb.Helper()
 
@@ -134,8 +140,8 @@ func Backend(tb testing.TB, name Name) string {
 	return url
 }
 
-// isRequired reports whether IDEM_TEST_REQUIRE contains name. It fails the test if the variable contains an unknown name,
-// because a misspelt name would otherwise have no effect.
+// isRequired reports whether IDEM_TEST_REQUIRE contains name. It fails the test if the variable
+// contains an unknown name, because a misspelt name would otherwise have no effect.
 func isRequired(tb testing.TB, name Name) bool {
 	tb.Helper()
 

@@ -16,8 +16,8 @@ type ending struct {
 	text    string // what was returned, or the reason
 }
 
-// recorder is a fake testing.TB to pass to Backend. As in a real test, Skipf
-// and Fatalf do not return.
+// recorder is a fake testing.TB to pass to Backend. As in a real test, Skipf and Fatalf do not
+// return.
 type recorder struct {
 	testing.TB // provides the other methods that Backend uses: TempDir, Helper
 

@@ -12,13 +12,15 @@ import (
 	"github.com/idem-go/idem/internal/opaque"
 )
 
-// TenantRouting detects whether a store's client may route requests by tenant, by noticing whether the client reads values from its
-// requests' contexts. One of its hooks could use those values to choose a schema or a prefix, in which case one key can stand for
-// several records, and calls must share neither a batch nor an outcome.
+// TenantRouting detects whether a store's client may route requests by tenant, by noticing whether
+// the client reads values from its requests' contexts. One of its hooks could use those values to
+// choose a schema or a prefix, in which case one key can stand for several records, and calls must
+// share neither a batch nor an outcome.
 //
-// A hook has to look for its value even in a context that lacks it, so one request is enough to show what the client does. However,
-// TenantRouting can't tell why a hook looks, so a tracer counts too. It's safe for concurrent use, and a nil *TenantRouting reports
-// that the client doesn't route.
+// A hook has to look for its value even in a context that lacks it, so one request is enough to
+// show what the client does. However, TenantRouting can't tell why a hook looks, so a tracer counts
+// too. It's safe for concurrent use, and a nil *TenantRouting reports that the client doesn't
+// route.
 type TenantRouting struct {
 	clientPackage          string // the client's import path
 	passiveHooksOptionName string // the name of the option that calls [TenantRouting.Fix]
@@ -30,20 +32,23 @@ type TenantRouting struct {
 	routingLogged       atomic.Bool
 }
 
-// NewTenantRouting returns a detector for the client with the given import path, which may be empty. Context keys that the client
-// itself declares don't count. driver is the name of the package whose WithPassiveHooks option calls [TenantRouting.Fix].
+// NewTenantRouting returns a detector for the client with the given import path, which may be
+// empty. Context keys that the client itself declares don't count. driver is the name of the
+// package whose WithPassiveHooks option calls [TenantRouting.Fix].
 func NewTenantRouting(client, driver string, log *Log) *TenantRouting {
 	return &TenantRouting{clientPackage: client, passiveHooksOptionName: driver + ".WithPassiveHooks", log: log}
 }
 
-// Fix declares that no hook uses the context to choose a tenant, which turns detection off. Call it before using r.
+// Fix declares that no hook uses the context to choose a tenant, which turns detection off. Call it
+// before using r.
 func (r *TenantRouting) Fix() {
 	if r != nil {
 		r.hooksArePassive = true
 	}
 }
 
-// Observe returns the context to pass to the client. Call [TenantRouting.Answered] once the client responds.
+// Observe returns the context to pass to the client. Call [TenantRouting.Answered] once the client
+// responds.
 func (r *TenantRouting) Observe(ctx context.Context) context.Context {
 	if r == nil || r.hooksArePassive {
 		return ctx
@@ -58,8 +63,8 @@ func (r *TenantRouting) Answered() {
 	}
 }
 
-// Varies reports whether the client ever read a value from a context. If it didn't, a call can share its result with duplicates. The
-// first time that Varies returns true, it logs why.
+// Varies reports whether the client ever read a value from a context. If it didn't, a call can
+// share its result with duplicates. The first time that Varies returns true, it logs why.
 func (r *TenantRouting) Varies() bool {
 	if r == nil || r.firstContextKeyRead.Load() == nil {
 		return false
@@ -72,8 +77,9 @@ func (r *TenantRouting) Varies() bool {
 	return true
 }
 
-// Fixed reports whether the client is known not to route, either because it finished a request without ever reading a value, or because
-// [TenantRouting.Fix] was called. Only then may a request be sent with another call's context, as in a batch.
+// Fixed reports whether the client is known not to route, either because it finished a request
+// without ever reading a value, or because [TenantRouting.Fix] was called. Only then may a request
+// be sent with another call's context, as in a batch.
 func (r *TenantRouting) Fixed() bool {
 	return r == nil || r.hooksArePassive || r.sawReply.Load() && !r.Varies()
 }
@@ -111,7 +117,8 @@ func (r *TenantRouting) isIgnoredContextKey(key any) bool {
 	return slices.Contains(internalPackages, path) || r.clientPackage != "" && strings.HasPrefix(path, r.clientPackage)
 }
 
-// cancelContextKey is the key that package context looks up whenever a context is derived from a cancelable one.
+// cancelContextKey is the key that package context looks up whenever a context is derived from a
+// cancelable one.
 var cancelContextKey = func() any {
 	parent, cancelParent := context.WithCancel(context.Background())
 	defer cancelParent()

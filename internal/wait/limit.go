@@ -16,8 +16,11 @@ const (
 	maxReplyTimeout = Longest / 2
 )
 
-// ReplyTimeoutFor returns the reply timeout for a request that involves a lease, where try counts attempts from
-// 1. The first timeout is [ReplyTimeout], or a third of a short lease, but at least a second. It doubles with
+// ReplyTimeoutFor returns the reply timeout for a request that involves a lease, where try counts
+// attempts from
+//  1. The first timeout is [ReplyTimeout], or a third of a short lease, but at least a second. It
+//     doubles with
+//
 // each attempt, so that a store that's merely slow has a chance to reply.
 func ReplyTimeoutFor(lease time.Duration, try int) time.Duration {
 	first := min(max(lease/3, minReplyTimeout), ReplyTimeout)

@@ -64,9 +64,9 @@ func (d *dialer) dial(ctx context.Context, address string, _ *net.Dialer, _ *tls
 	return encrypted, nil
 }
 
-// tlsConfigFor returns TLS settings that accept a certificate for either the server's address or any host in the
-// URL. Clusters and sentinels often identify servers by IP address, while the certificates carry a hostname from
-// the URL.
+// tlsConfigFor returns TLS settings that accept a certificate for either the server's address or
+// any host in the URL. Clusters and sentinels often identify servers by IP address, while the
+// certificates carry a hostname from the URL.
 func (d *dialer) tlsConfigFor(address string) (*tls.Config, error) {
 	host, _, _ := net.SplitHostPort(address)
 	config, err := d.tlsSettings.Config(append([]string{host}, d.hosts...)...)

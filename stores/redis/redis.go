@@ -118,9 +118,9 @@ func parseClientOptions(address string) (rueidis.ClientOption, error) {
 	return options, err
 }
 
-// connectWithAuthFallback handles URLs with a single word before the @, which redis-cli reads as a password but
-// the Go clients read as a user name. It tries the word as a password first, and then as a user name if the server
-// rejects it.
+// connectWithAuthFallback handles URLs with a single word before the @, which redis-cli reads as a
+// password but the Go clients read as a user name. It tries the word as a password first, and then
+// as a user name if the server rejects it.
 func connectWithAuthFallback(options rueidis.ClientOption) (rueidis.Client, error) {
 	if options.Username != "" && options.Password == "" {
 		asPassword := options
@@ -132,7 +132,8 @@ func connectWithAuthFallback(options rueidis.ClientOption) (rueidis.Client, erro
 	return connect(options)
 }
 
-// connect returns a cluster client, falling back to a single-server client if the server rejects the CLUSTER command.
+// connect returns a cluster client, falling back to a single-server client if the server rejects
+// the CLUSTER command.
 func connect(options rueidis.ClientOption) (rueidis.Client, error) {
 	client, err := rueidis.NewClient(options)
 	if isErrorReply(err) && len(options.InitAddress) == 1 && strings.Contains(strings.ToLower(err.Error()), "cluster") {

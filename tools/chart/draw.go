@@ -25,7 +25,8 @@ type line struct {
 	WithoutWidth, WithWidth float64
 }
 
-// draw returns the chart. The work without idem has the same length in each row, so the lengths show ratios.
+// draw returns the chart. The work without idem has the same length in each row, so the lengths
+// show ratios.
 func draw(groups []group, r results) ([]byte, error) {
 	var lines []line
 	y, highest := top, 1.0

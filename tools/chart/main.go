@@ -1,6 +1,7 @@
 // Command chart draws what a call costs beside the same work without idem: chart RESULTS SVG
 //
-// RESULTS is the output of `make bench`. If a benchmark has run several times, the chart shows the medians.
+// RESULTS is the output of `make bench`. If a benchmark has run several times, the chart shows the
+// medians.
 package main
 
 import (

@@ -13,7 +13,8 @@ type results map[metric][]float64
 
 type metric struct{ benchmark, unit string }
 
-// resultLine matches the name of a benchmark without the number of processors, and its values with their units.
+// resultLine matches the name of a benchmark without the number of processors, and its values with
+// their units.
 var resultLine = regexp.MustCompile(`(?m)^Benchmark(\S+?)(?:-\d+)?[ \t]+\d+[ \t]+(.*)$`)
 
 // parse reads the output of go test -bench.

@@ -20,15 +20,16 @@ import (
 const module = "github.com/idem-go/idem"
 
 var (
-	// unresolvedLink matches a name in brackets, which go/doc leaves as text if it finds no target. It skips
-	// brackets that are part of an expression, as in Page[T] or items[][id].
+	// unresolvedLink matches a name in brackets, which go/doc leaves as text if it finds no target.
+	// It skips brackets that are part of an expression, as in Page[T] or items[][id].
 	unresolvedLink = regexp.MustCompile(`(?:^|[^\w\]])(\[\*?[A-Za-z][\w\s./'-]*\])\B`)
 
 	// manualPath matches a Markdown file or anything below the manual's folder.
 	manualPath = regexp.MustCompile(`[\w./-]+\.md\b|\bdocs/[\w/-]+`)
 )
 
-// checkComments returns the links and paths in the API reference that a reader of pkg.go.dev can't follow.
+// checkComments returns the links and paths in the API reference that a reader of pkg.go.dev can't
+// follow.
 func checkComments(root string) (problems []string, _ error) {
 	r := &reference{root: root, positions: token.NewFileSet(), packages: map[string]*documentedPackage{}}
 	err := filepath.WalkDir(root, func(dir string, d fs.DirEntry, err error) error {
@@ -56,7 +57,8 @@ func checkComments(root string) (problems []string, _ error) {
 	return problems, err
 }
 
-// reference reads the documentation of the repository's packages, and of the packages that they link to.
+// reference reads the documentation of the repository's packages, and of the packages that they
+// link to.
 type reference struct {
 	root      string
 	positions *token.FileSet
@@ -103,7 +105,8 @@ func (r *reference) locate(importPath string) (*build.Package, error) {
 	return build.Import(importPath, "", 0)
 }
 
-// exportedComments removes a file's unexported declarations, and returns the doc comments that remain.
+// exportedComments removes a file's unexported declarations, and returns the doc comments that
+// remain.
 func exportedComments(file *ast.File) (comments []*ast.CommentGroup) {
 	ast.FileExports(file)
 	ast.Inspect(file, func(n ast.Node) bool {
@@ -140,7 +143,8 @@ func (r *reference) checkPackage(p *documentedPackage) (problems []string) {
 	return problems
 }
 
-// proseOf returns the text of paragraphs and lists, since code blocks and headings can't have links.
+// proseOf returns the text of paragraphs and lists, since code blocks and headings can't have
+// links.
 func proseOf(blocks []comment.Block) (prose []comment.Text) {
 	for _, block := range blocks {
 		if paragraph, ok := block.(*comment.Paragraph); ok {

@@ -14,8 +14,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The go doc command reads unexported declarations too. If one embeds error or declares a variable of that type, it takes error
-// for one of the package's own types, and no longer lists a function that returns (*T, error) under T.
+// The go doc command reads unexported declarations too. If one embeds error or declares a variable
+// of that type, it takes error for one of the package's own types, and no longer lists a function
+// that returns (*T, error) under T.
 func TestGoDocListsConstructorsUnderTheirTypes(t *testing.T) {
 	t.Parallel()
 	for dir, files := range filesByPublicPackage(t) {

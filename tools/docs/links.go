@@ -9,7 +9,8 @@ import (
 
 type link struct{ destination, text string }
 
-// check returns what is wrong with a link to a file of the repository. from is the path of its document.
+// check returns what is wrong with a link to a file of the repository. from is the path of its
+// document.
 func (l link) check(from string, docs map[string]*document) string {
 	if strings.Contains(l.destination, "://") || strings.HasPrefix(l.destination, "mailto:") {
 		return ""

@@ -1,7 +1,7 @@
-// Command docs checks the Markdown files of the repository: links to other files and their headings,
-// lists, Go code, and spelling. It also checks that the guides and the examples use idem.New and test
-// whether they have a transaction, that each guide which another file names exists, and that the links
-// in public doc comments resolve. `make lint-docs` runs it.
+// Command docs checks the Markdown files of the repository: links to other files and their
+// headings, lists, Go code, and spelling. It also checks that the guides and the examples use
+// idem.New and test whether they have a transaction, that each guide which another file names
+// exists, and that the links in public doc comments resolve. `make lint-docs` runs it.
 package main
 
 import (
@@ -101,7 +101,8 @@ func read(root string) (map[string]*document, error) {
 	})
 }
 
-// isSkipped reports whether a directory contains built programs or test data, or is hidden and is not .github.
+// isSkipped reports whether a directory contains built programs or test data, or is hidden and is
+// not .github.
 func isSkipped(dir string) bool {
 	name := filepath.Base(dir)
 	return dir != "." && dir != ".github" && (name[0] == '.' || dir == "bin" || name == "testdata")

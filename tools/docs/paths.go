@@ -14,12 +14,12 @@ import (
 // guides is the URL under which the repository's files are published.
 const guides = "https://github.com/idem-go/idem/blob/main/"
 
-// guidePath matches the path of a guide, with or without a heading. The path may be relative, or the end of a URL of this
-// repository. It does not match the documentation of other projects.
+// guidePath matches the path of a guide, with or without a heading. The path may be relative, or
+// the end of a URL of this repository. It does not match the documentation of other projects.
 var guidePath = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|` + regexp.QuoteMeta(guides) + `)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 
-// checkPaths returns the places in all text files that name a guide or a heading which does not exist. Comments, error
-// messages and alerts send their readers there.
+// checkPaths returns the places in all text files that name a guide or a heading which does not
+// exist. Comments, error messages and alerts send their readers there.
 func checkPaths(docs map[string]*document) (problems []string, _ error) {
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {

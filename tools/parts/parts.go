@@ -10,13 +10,16 @@ type part struct {
 	name    string
 	servers []string // names of scripts/services
 
-	// folders select the packages in and below them. A package belongs to the parts that name the nearest folder above it.
+	// folders select the packages in and below them. A package belongs to the parts that name the
+	// nearest folder above it.
 	folders []string
-	// run and skip are the patterns of go test. They divide the tests of a folder that several parts name.
+	// run and skip are the patterns of go test. They divide the tests of a folder that several
+	// parts name.
 	run, skip string
 	// parallel is how many tests of a package run at once, or 0 for the default of scripts/test.
 	parallel int
-	// workspace is the folder of another go.work that has the packages; empty: that of the repository.
+	// workspace is the folder of another go.work that has the packages; empty: that of the
+	// repository.
 	workspace string
 }
 
@@ -32,7 +35,8 @@ var parts = []part{
 	{name: "core", servers: with(usualServers, "pgbouncer"), folders: []string{"."}},
 	{name: "tools", folders: []string{"tools"}},
 	{name: "examples", servers: usualServers, folders: []string{"examples", "drivers/kv"}},
-	// etcd's elections and Lambda's invocations have real deadlines, which they miss beside other packages.
+	// etcd's elections and Lambda's invocations have real deadlines, which they miss beside other
+	// packages.
 	{name: "etcd", folders: []string{"examples/etcd"}},
 	{name: "lambda", servers: []string{"dynamodb"}, folders: []string{"examples/lambda"}},
 	{name: "sql", servers: with(sqlServers, "pgbouncer", "galera"), folders: []string{"drivers/sql"}, skip: "Conform"},

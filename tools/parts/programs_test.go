@@ -20,7 +20,8 @@ var programArgument = map[string]int{"testenv.NeedProgram": 1, "exec.LookPath": 
 // alwaysThere are the programs without which the scripts themselves do not run.
 var alwaysThere = []string{"go", "sh", "bash"}
 
-// runByMake lists the programs that the checks need although no Go code runs them. The race detector needs gcc.
+// runByMake lists the programs that the checks need although no Go code runs them. The race
+// detector needs gcc.
 var runByMake = []string{"gcc", "make", "shellcheck"}
 
 func TestInstallScriptHasExactlyTheProgramsThatTheChecksRun(t *testing.T) {

@@ -1,6 +1,7 @@
 // Command release keeps the modules of the repository installable. scripts/release calls it.
 //
-// In a checkout, the modules find each other through go.work. Users get the versions that the go.mod files require.
+// In a checkout, the modules find each other through go.work. Users get the versions that the
+// go.mod files require.
 //
 //	release check    fails if a module requires too old a commit of another
 //	release pin      commits that all modules require each other at HEAD
@@ -52,7 +53,8 @@ func run(ctx context.Context, dir, argument string, out io.Writer) error {
 	return errUsage
 }
 
-// release commits and tags a release on the current branch, and prints the commands that publish it.
+// release commits and tags a release on the current branch, and prints the commands that publish
+// it.
 func (r *repository) release(ctx context.Context, version string, out io.Writer) error {
 	if taken, err := r.git(ctx, "tag", "--list", version); err != nil || taken != "" {
 		return errors.Join(err, fmt.Errorf("%s is released already: choose a higher version", version))
@@ -80,8 +82,9 @@ func (r *repository) release(ctx context.Context, version string, out io.Writer)
 		}
 	}
 
-	// The root's tag starts the workflow that builds the binaries. It is pushed alone, because GitHub starts no workflow for
-	// a push of more than three tags. The branch comes last, because its modules require the tags.
+	// The root's tag starts the workflow that builds the binaries. It is pushed alone, because
+	// GitHub starts no workflow for a push of more than three tags. The branch comes last, because
+	// its modules require the tags.
 	_, err := fmt.Fprintf(out, "# The release is tagged. Publish it with:\ngit push --atomic origin %s\ngit push origin %s\ngit push origin HEAD\n",
 		strings.Join(nested, " "), version)
 	return err

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// check returns an error if a released module requires a commit that lacks changes of the required module. The modules
-// use each other's internal packages, so only the same code is known to fit.
+// check returns an error if a released module requires a commit that lacks changes of the required
+// module. The modules use each other's internal packages, so only the same code is known to fit.
 func (r *repository) check(ctx context.Context) error {
 	var problems []error
 	for _, q := range r.requirements() {
@@ -42,8 +42,8 @@ func (r *repository) outdated(ctx context.Context, q requirement) bool {
 		return true
 	}
 
-	// The go command takes the highest of the required versions. So the required module may itself require older
-	// commits, if they exist.
+	// The go command takes the highest of the required versions. So the required module may itself
+	// require older commits, if they exist.
 	return slices.ContainsFunc(r.requirementsOf(then), func(older requirement) bool { return !r.contains(ctx, older.revision()) })
 }
 
@@ -61,7 +61,8 @@ func (r *repository) contains(ctx context.Context, revision string) bool {
 	return err == nil
 }
 
-// needs returns what the go.mod of m asks of its users, without the versions of the repository's own modules.
+// needs returns what the go.mod of m asks of its users, without the versions of the repository's
+// own modules.
 func (r *repository) needs(m *goModule) (needs []module.Version) {
 	if m.file.Go != nil {
 		needs = append(needs, module.Version{Path: "go", Version: m.file.Go.Version})
@@ -92,8 +93,8 @@ func (r *repository) sources(m *goModule) []string {
 
 // pin commits that all modules require each other at HEAD, unless no requirement is outdated.
 //
-// A second commit follows only if a go.mod at HEAD names a version that does not exist, as that of a new module does.
-// Other modules cannot require such a file.
+// A second commit follows only if a go.mod at HEAD names a version that does not exist, as that of
+// a new module does. Other modules cannot require such a file.
 func (r *repository) pin(ctx context.Context) error {
 	for range r.modules {
 		requirements := r.requirements()

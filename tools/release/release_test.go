@@ -76,7 +76,8 @@ func TestTagThatStartsTheWorkflowIsPushedAlone(t *testing.T) {
 	}
 }
 
-// Each module is installed as a user would do it: a library in a new program, and the command with `go install`.
+// Each module is installed as a user would do it: a library in a new program, and the command with
+// `go install`.
 func TestEachModuleCanBeInstalledFromMainAfterARelease(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "a release is made and installed")

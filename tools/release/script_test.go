@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// fakeGo stands in for the go command, so that the script neither compiles nor releases anything. Like the real test, its check
-// of the report can fail only if it's selected and enabled.
+// fakeGo stands in for the go command, so that the script neither compiles nor releases anything.
+// Like the real test, its check of the report can fail only if it's selected and enabled.
 const fakeGo = `#!/bin/sh
 case "$IDEM_TEST_REPORT $*" in
   "1 test "*TestOwnReportIsCurrent*./conformance) echo "test output" && [ "$REPORT" = current ] ;;
@@ -22,7 +22,8 @@ func TestOnlyAReleaseNeedsACurrentReport(t *testing.T) {
 	bin := t.TempDir()
 	path := "PATH=" + bin + string(filepath.ListSeparator) + os.Getenv("PATH")
 
-	// If this process wrote the file, another test's child could inherit it while it's open, and it would be too busy to run.
+	// If this process wrote the file, another test's child could inherit it while it's open, and it
+	// would be too busy to run.
 	shell(t, bin, []string{"SCRIPT=" + fakeGo}, `printf %s "$SCRIPT" >go && chmod +x go`)
 
 	// Run a copy, so that a mistake here can't tag the real repository.

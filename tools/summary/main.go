@@ -1,6 +1,7 @@
-// Command summary reads the events of `go test -json`. It prints how to run the tests that were skipped, how many checks
-// a stall has left inconclusive, and then how many tests passed, failed and were skipped. With -complete, it fails if a
-// test was skipped for lack of a server or a program.
+// Command summary reads the events of `go test -json`. It prints how to run the tests that were
+// skipped, how many checks a stall has left inconclusive, and then how many tests passed, failed
+// and were skipped. With -complete, it fails if a test was skipped for lack of a server or a
+// program.
 package main
 
 import (
@@ -38,14 +39,15 @@ type summary struct {
 	reasons map[string]int // how many tests were skipped for each reason
 }
 
-// stallPrefix begins the line that a test logs if a stall of the machine or of a server has left a check without a result.
+// stallPrefix begins the line that a test logs if a stall of the machine or of a server has left a
+// check without a result.
 const stallPrefix = "inconclusive because of a stall: "
 
 // reason matches a line that contains the reason, such as "    file_test.go:12: the reason".
 var reason = regexp.MustCompile(`^ +\w+\.go:\d+: (.*)`)
 
-// read counts the events. A package that fails without a failed test, for example because it does not compile, counts
-// as one failure.
+// read counts the events. A package that fails without a failed test, for example because it does
+// not compile, counts as one failure.
 func read(from io.Reader) (summary, error) {
 	type test struct{ Package, Test string }
 	s := summary{reasons: map[string]int{}}
@@ -81,7 +83,8 @@ func read(from io.Reader) (summary, error) {
 	return s, nil
 }
 
-// lacksServers reports whether package testenv has skipped a test, because a server or a program is not available.
+// lacksServers reports whether package testenv has skipped a test, because a server or a program is
+// not available.
 func (s summary) lacksServers() bool {
 	for why := range s.reasons {
 		if strings.HasPrefix(why, "testenv: ") {

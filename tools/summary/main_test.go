@@ -64,7 +64,8 @@ func (r *skipRecorder) Skipf(format string, args ...any) {
 	r.into.skipped += 2
 }
 
-// The reasons come from package testenv itself, so that rewording one can't move its tests to the wrong line.
+// The reasons come from package testenv itself, so that rewording one can't move its tests to the
+// wrong line.
 //
 //nolint:paralleltest // it changes the environment
 func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {

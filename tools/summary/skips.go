@@ -58,7 +58,8 @@ func groupSkips(reasons map[string]int, expectedServers []string) (groups skipGr
 	return groups
 }
 
-// serverIn returns the server that a skipped test lacked, as scripts/services names it, or "" if it lacked none.
+// serverIn returns the server that a skipped test lacked, as scripts/services names it, or "" if it
+// lacked none.
 func serverIn(why string) string {
 	match := lacksServer.FindStringSubmatch(why)
 	if match == nil {

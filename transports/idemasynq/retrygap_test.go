@@ -42,7 +42,8 @@ func TestFinishedStepOutlastsTheDefaultRetries(t *testing.T) {
 	})
 }
 
-// contextsOfAFailingTask returns the context of each attempt at a task. Only a real server can put a retry count in one.
+// contextsOfAFailingTask returns the context of each attempt at a task. Only a real server can put
+// a retry count in one.
 func contextsOfAFailingTask(t *testing.T) []context.Context {
 	t.Helper()
 	redis, err := asynq.ParseRedisURI(testenv.Backend(t, testenv.Redis))

@@ -18,8 +18,8 @@ import (
 // The key stays in the request after the call, so to retry, resend the same [connect.Request] or
 // copy its key to a new one. Always create a new request for a call that isn't a retry.
 //
-// The interceptor never changes the request message. A server with [WithKeyField] prefers the key in
-// that field, so if you set the field, keep its value the same when you retry.
+// The interceptor never changes the request message. A server with [WithKeyField] prefers the key
+// in that field, so if you set the field, keep its value the same when you retry.
 //
 // If the server returns a [Reason] other than FORBIDDEN, [errors.As] finds both the
 // [*connect.Error] and an [*idem.Error] in the call's error. When a function that idem runs returns

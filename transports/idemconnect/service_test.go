@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// This file stands in for the example's generated code. Borrowing a service from gRPC's module instead would make every
-// user of idemconnect download gRPC.
+// This file stands in for the example's generated code. Borrowing a service from gRPC's module
+// instead would make every user of idemconnect download gRPC.
 
 func init() { //nolint:gochecknoinits // generated code registers its services this way too
 	file, err := protodesc.NewFile(&descriptorpb.FileDescriptorProto{

@@ -30,14 +30,16 @@ type retryResponse struct {
 	replayed bool
 }
 
-// retryAfterLate lets handler run only once the default timeout has responded, and returns what a retry receives.
+// retryAfterLate lets handler run only once the default timeout has responded, and returns what a
+// retry receives.
 func retryAfterLate(t *testing.T, config fiber.Config, handler fiber.Handler) retryResponse {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
 	op := must(idem.New("payments", must(idemmemory.New()), idem.AtLeastOnce, idem.WithLogger(logger), idem.WithLeaseTTL(time.Hour)))
 	protect := idemfiber3.Middleware(must(idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(logger))))
 
-	// The timeout middleware gives up as soon as its context ends, and only the first request's does.
+	// The timeout middleware gives up as soon as its context ends, and only the first request's
+	// does.
 	var giveUp context.CancelFunc
 	timedOut, ended := make(chan struct{}), make(chan struct{})
 	end := sync.OnceFunc(func() { close(ended) })

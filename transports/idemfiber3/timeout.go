@@ -10,8 +10,8 @@ import (
 	"github.com/idem-go/idem/transports/internal/router"
 )
 
-// minorVersion is 7 for Fiber 3.7.0. Fiber's timeout middleware behaves differently from one version to the
-// next, and nothing in a request reveals how.
+// minorVersion is 7 for Fiber 3.7.0. Fiber's timeout middleware behaves differently from one
+// version to the next, and nothing in a request reveals how.
 var minorVersion = func() int {
 	digits, _, _ := strings.Cut(strings.TrimPrefix(fiber.Version, "3."), ".")
 	minor, _ := strconv.Atoi(digits)
@@ -36,8 +36,8 @@ func renderError(c fiber.Ctx, err error) error {
 		return c.App().ErrorHandler(c, err)
 	}
 
-	// Since Fiber 3.6, App.ErrorHandler ignores a request that timed out, so it receives a copy that didn't.
-	// Calling the configured handler directly would skip those of mounted apps.
+	// Since Fiber 3.6, App.ErrorHandler ignores a request that timed out, so it receives a copy
+	// that didn't. Calling the configured handler directly would skip those of mounted apps.
 	var copied fasthttp.RequestCtx
 	copied.Init2(original.Conn(), nil, true)
 	copied.SetRemoteAddr(original.RemoteAddr())

@@ -88,8 +88,8 @@ func (s shop) serve(t *testing.T, p *timeouts.Payment) string {
 	return "http://" + listener.Addr().String()
 }
 
-// losesWithStatus lists what the package's documentation says is lost behind a timeout with this status.
-// overwrites is true if the timeout writes into the handler's response.
+// losesWithStatus lists what the package's documentation says is lost behind a timeout with this
+// status. overwrites is true if the timeout writes into the handler's response.
 func losesWithStatus(status int, overwrites bool) func(timeouts.Ending) bool {
 	return func(e timeouts.Ending) bool {
 		sameStatus := fiberMinor < 7 && (e.Status == status || e.ErrorStatus == status)
@@ -146,7 +146,8 @@ func TestErrorThatALoggerHidesIsNotReplayedAsASuccess(t *testing.T) {
 	}.Run(t)
 }
 
-// The inner timeout returns the same error as a handler that reports an outage, but its handler is still running.
+// The inner timeout returns the same error as a handler that reports an outage, but its handler is
+// still running.
 func TestKeyIsHeldIfTimeoutsOnBothSidesGaveUp(t *testing.T) {
 	t.Parallel()
 	restoreContext := func(c fiber.Ctx) error { // as tracing middleware does

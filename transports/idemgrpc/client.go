@@ -19,8 +19,8 @@ import (
 // a crash, put the same key in the metadata each time, or the handler will run again. Inside a
 // function that idem runs, use [idem.ContextWithPurpose] to derive the key from the run.
 //
-// The interceptor never changes the request message. A server with [WithKeyField] prefers the key in
-// that field, so if you set the field, keep its value the same when you retry.
+// The interceptor never changes the request message. A server with [WithKeyField] prefers the key
+// in that field, so if you set the field, keep its value the same when you retry.
 //
 // If the server returns a [Reason] other than FORBIDDEN, the call's error contains both the status
 // and an [*idem.Error], which you can extract with [errors.As]. When a function that idem runs

@@ -2,8 +2,8 @@ package idemgrpc
 
 import "github.com/idem-go/idem/transports/internal/rpc"
 
-// Domain distinguishes idem's google.rpc.ErrorInfo from those of other services. Check it before you read a
-// [Reason] from a status.
+// Domain distinguishes idem's google.rpc.ErrorInfo from those of other services. Check it before
+// you read a [Reason] from a status.
 const Domain = rpc.Domain
 
 // Reason explains why a client didn't receive the handler's response, and appears in the status's

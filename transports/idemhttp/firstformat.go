@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/internal/identity"
 )
 
-// Earlier releases stored requests in the "first format," which differs in three ways. The scope held the
-// route's pattern instead of its path, the fingerprint began with the method and path, and WithKey took
-// precedence over the header.
+// Earlier releases stored requests in the "first format," which differs in three ways. The scope
+// held the route's pattern instead of its path, the fingerprint began with the method and path, and
+// WithKey took precedence over the header.
 
 // firstFormatRequestOption lets a retry find the record that an earlier release stored for the same
 // request, so that an upgrade doesn't make it run again.
@@ -21,8 +21,8 @@ type firstFormatRequestOption struct {
 	config  *config
 	request *http.Request // safe to use only before the handler runs
 
-	// These are copied from the request, because the handler may be modifying it when the fingerprint is
-	// computed.
+	// These are copied from the request, because the handler may be modifying it when the
+	// fingerprint is computed.
 	method          string
 	path            string // escaped
 	query           string
@@ -76,8 +76,8 @@ type firstFormatRouteOption struct {
 	paths  []string
 }
 
-// FirstFormatAddresses implements [bridge.FirstFormatOption]. It returns two addresses per path, because
-// the route's pattern may have been either "/pay" or "POST /pay".
+// FirstFormatAddresses implements [bridge.FirstFormatOption]. It returns two addresses per path,
+// because the route's pattern may have been either "/pay" or "POST /pay".
 func (f firstFormatRouteOption) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {
 		route := routeScopeName(f.method, path)

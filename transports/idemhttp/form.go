@@ -19,9 +19,9 @@ type formField struct {
 	content []byte // nil for a field without an equals sign
 }
 
-// sortFields sorts fields by name, so that a retry matches even if its client sends them in another order.
-// Fields with the same name keep their order, as do those of a list such as items[][id] and items[][count],
-// because PHP and Rails rely on it.
+// sortFields sorts fields by name, so that a retry matches even if its client sends them in another
+// order. Fields with the same name keep their order, as do those of a list such as items[][id] and
+// items[][count], because PHP and Rails rely on it.
 func sortFields(fields []formField) {
 	slices.SortStableFunc(fields, func(a, b formField) int {
 		listA, _, _ := strings.Cut(a.name, "[]")
@@ -33,9 +33,9 @@ func sortFields(fields []formField) {
 // maxFields limits the work that one request can cause. Larger forms are compared byte for byte.
 const maxFields = 10000
 
-// parseSortedFields splits a query or URL-encoded form into sorted fields. ok is false if text is empty,
-// has too many fields, or contains something that servers parse differently, such as a semicolon or a bad
-// escape.
+// parseSortedFields splits a query or URL-encoded form into sorted fields. ok is false if text is
+// empty, has too many fields, or contains something that servers parse differently, such as a
+// semicolon or a bad escape.
 func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	count := bytes.Count(text, []byte("&")) + 1
 	if len(text) == 0 || bytes.Contains(text, []byte(";")) || count > maxFields {
@@ -56,8 +56,8 @@ func parseSortedFields(text []byte) (fields []formField, ok bool) {
 	return fields, true
 }
 
-// appendFields appends fields as a query string with uniform escaping, so that "a%20b" and "a+b" have the
-// same fingerprint.
+// appendFields appends fields as a query string with uniform escaping, so that "a%20b" and "a+b"
+// have the same fingerprint.
 func appendFields(dst []byte, fields []formField) []byte {
 	size := 0
 	count := func(c byte) { size += len(queryEscapeTable[c]) }
@@ -89,8 +89,8 @@ var queryEscapeTable = func() (all [256]string) {
 	return all
 }()
 
-// forEachUnescapedByte decodes text as [url.QueryUnescape] does, but passes each byte to use instead of
-// allocating a copy. It returns false at an invalid escape.
+// forEachUnescapedByte decodes text as [url.QueryUnescape] does, but passes each byte to use
+// instead of allocating a copy. It returns false at an invalid escape.
 func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
@@ -110,9 +110,9 @@ func forEachUnescapedByte(text []byte, use func(c byte)) bool {
 	return true
 }
 
-// parseMultipart splits a multipart body into its parts, so that the fingerprint can omit the boundary,
-// which clients choose at random. It sorts the parts only if the body is a form. ok is false unless the
-// body is complete and valid.
+// parseMultipart splits a multipart body into its parts, so that the fingerprint can omit the
+// boundary, which clients choose at random. It sorts the parts only if the body is a form. ok is
+// false unless the body is complete and valid.
 func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
 	var contents bytes.Buffer // shared by all parts
 	kind, ok := readParts(h, body, func(part *multipart.Part) error {
@@ -130,8 +130,8 @@ func parseMultipart(h http.Header, body []byte) (parts []formField, ok bool) {
 	return parts, ok
 }
 
-// readParts calls read for each part of a multipart body, and returns the body's media type. ok is false if
-// the body isn't multipart, is malformed, or lacks its final boundary.
+// readParts calls read for each part of a multipart body, and returns the body's media type. ok is
+// false if the body isn't multipart, is malformed, or lacks its final boundary.
 func readParts(h http.Header, body []byte, read func(*multipart.Part) error) (kind string, ok bool) {
 	kind, params, err := mime.ParseMediaType(h.Get("Content-Type"))
 	if err != nil || !strings.HasPrefix(kind, "multipart/") || !bytes.Contains(body, []byte("--"+params["boundary"]+"--")) {

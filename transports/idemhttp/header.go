@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// headerDiff lists the changes that turn one header into another. Other middleware may hold a reference to
-// the header map, so it has to be edited in place rather than replaced.
+// headerDiff lists the changes that turn one header into another. Other middleware may hold a
+// reference to the header map, so it has to be edited in place rather than replaced.
 type headerDiff struct {
 	set     http.Header
 	deleted []string

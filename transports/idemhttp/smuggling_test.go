@@ -37,8 +37,8 @@ func wire(t *testing.T, address, bytes string) rules.Answer {
 	return rules.Answer{Status: res.StatusCode, Header: res.Header, Body: string(body)}
 }
 
-// plain serves a protected handler without TLS. The handler answers with the number of its run
-// and the body of the request.
+// plain serves a protected handler without TLS. The handler answers with the number of its run and
+// the body of the request.
 func plain(t *testing.T) (address string, runs *atomic.Int64) {
 	t.Helper()
 	op := stores.Operation(t, "payments", memory(t), idem.AtLeastOnce)

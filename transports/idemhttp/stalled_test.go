@@ -16,7 +16,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// pipeListener accepts the connections that are sent to it. Unlike a socket, it works with package synctest.
+// pipeListener accepts the connections that are sent to it. Unlike a socket, it works with package
+// synctest.
 type pipeListener chan net.Conn
 
 func (l pipeListener) Addr() net.Addr { return &net.TCPAddr{} }

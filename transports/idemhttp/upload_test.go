@@ -57,7 +57,8 @@ func randomParts(random *rand.Rand) string {
 	return body.String()
 }
 
-// Fingerprints are stored. The sums were computed by the release 5088082, and must never be changed.
+// Fingerprints are stored. The sums were computed by the release 5088082, and must never be
+// changed.
 func TestFingerprintsOfRandomRequestsAreThoseOfTheRelease(t *testing.T) {
 	t.Parallel()
 	document := func(random *rand.Rand) string { return randomJSON(random, 3) + randomText(random, 1, " ", " ", "}") }

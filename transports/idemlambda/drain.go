@@ -7,8 +7,9 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// drainer drains operations when a handler's last running invocation ends. Lambda can't freeze the process before that, and if
-// every invocation drained, each would also wait for the jobs of all later ones.
+// drainer drains operations when a handler's last running invocation ends. Lambda can't freeze the
+// process before that, and if every invocation drained, each would also wait for the jobs of all
+// later ones.
 type drainer struct {
 	operations []*idem.Operation
 
@@ -27,7 +28,8 @@ func (d *drainer) begin() {
 	}
 }
 
-// end records the end of an invocation, and drains the operations if no other invocation is running.
+// end records the end of an invocation, and drains the operations if no other invocation is
+// running.
 func (d *drainer) end(invocation context.Context) {
 	needed, stop := context.WithCancel(context.WithoutCancel(invocation))
 	defer stop()
@@ -52,7 +54,8 @@ func (d *drainer) end(invocation context.Context) {
 	}
 }
 
-// leave reports whether the invocation was the last one. If so, the next invocation calls stopDrain.
+// leave reports whether the invocation was the last one. If so, the next invocation calls
+// stopDrain.
 func (d *drainer) leave(stopDrain context.CancelFunc) (last bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -9,10 +9,12 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// outputSchema validates a stored output as the SDK does before it sends an output. The zero value accepts every output.
+// outputSchema validates a stored output as the SDK does before it sends an output. The zero value
+// accepts every output.
 type outputSchema struct{ resolved *jsonschema.Resolved }
 
-// outputSchemaOf returns the tool's output schema. It ignores errors, because the SDK panics if a schema is invalid.
+// outputSchemaOf returns the tool's output schema. It ignores errors, because the SDK panics if a
+// schema is invalid.
 func outputSchemaOf(tool *mcp.Tool) outputSchema {
 	if tool.OutputSchema == nil {
 		return outputSchema{}
@@ -25,8 +27,9 @@ func outputSchemaOf(tool *mcp.Tool) outputSchema {
 	return outputSchema{resolved}
 }
 
-// check returns an error if the output doesn't match the schema. Like the SDK, it treats null as an empty object
-// and fills in defaults. It works on a copy, so a replay still returns the stored bytes.
+// check returns an error if the output doesn't match the schema. Like the SDK, it treats null as an
+// empty object and fills in defaults. It works on a copy, so a replay still returns the stored
+// bytes.
 func (s outputSchema) check(output json.RawMessage) error {
 	if s.resolved == nil || output == nil {
 		return nil
@@ -50,8 +53,9 @@ func (s outputSchema) check(output json.RawMessage) error {
 	return s.resolved.Validate(&value)
 }
 
-// withExactNumbers replaces each [json.Number] in a decoded value with a Go number, because the validator treats a json.Number as
-// a string. Integers become int64 or uint64, because a float64 would round a large ID.
+// withExactNumbers replaces each [json.Number] in a decoded value with a Go number, because the
+// validator treats a json.Number as a string. Integers become int64 or uint64, because a float64
+// would round a large ID.
 func withExactNumbers(value any) any {
 	switch v := value.(type) {
 	case json.Number:

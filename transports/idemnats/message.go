@@ -41,7 +41,8 @@ func (m *deferredAckMessage) TermWithReason(reason string) error {
 func (m *deferredAckMessage) nacked() bool        { return m.nakDelay.Load() != nil }
 func (m *deferredAckMessage) rejected(error) bool { return m.terminated.Load() }
 
-// describe identifies the message for logs, by its stream and sequence number, or else by its subject.
+// describe identifies the message for logs, by its stream and sequence number, or else by its
+// subject.
 func (m *deferredAckMessage) describe() string {
 	meta, err := m.Metadata()
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
-// callHandler calls the handler. If it fails and its job queue may take more than a day to retry, callHandler
-// keeps the key until then, so that the retry skips the steps that finished.
+// callHandler calls the handler. If it fails and its job queue may take more than a day to retry,
+// callHandler keeps the key until then, so that the retry skips the steps that finished.
 func (c *consumer[M, Out]) callHandler(ctx context.Context, message delivery.Message, m M) (Out, error) {
 	if message.RetryGap <= idem.StepRetention {
 		return c.fn(delivery.ForHandler(ctx), m)
@@ -27,8 +27,9 @@ func (c *consumer[M, Out]) callHandler(ctx context.Context, message delivery.Mes
 	return out, err
 }
 
-// isRetriedWithBackoff reports whether a handler that failed with err leaves its next attempt to the queue's own
-// schedule. Keeping any other key longer could make a later job skip its steps, or refuse a corrected one.
+// isRetriedWithBackoff reports whether a handler that failed with err leaves its next attempt to
+// the queue's own schedule. Keeping any other key longer could make a later job skip its steps, or
+// refuse a corrected one.
 func (c *consumer[M, Out]) isRetriedWithBackoff(ctx context.Context, message delivery.Message, err error) bool {
 	err = bridge.Of(c.op).MarkIfUnfinished(ctx, err)
 	attempt, ok := idem.FromContext(ctx)

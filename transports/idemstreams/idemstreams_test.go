@@ -81,8 +81,8 @@ func TestEntriesAreAcknowledgedRetriedOrMoved(t *testing.T) {
 	}
 }
 
-// A dead consumer has left pending entries. All of them fail whenever they are handled, except
-// the last one.
+// A dead consumer has left pending entries. All of them fail whenever they are handled, except the
+// last one.
 func TestFailingEntriesDoNotBlockThoseBehindThem(t *testing.T) {
 	t.Parallel()
 	c := open(t)

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// FirstFormatKey returns the message's key as the first format stored it, without the handler's name. It reverses
-// the [idem.JoinKey] call in [delivery.key].
+// FirstFormatKey returns the message's key as the first format stored it, without the handler's
+// name. It reverses the [idem.JoinKey] call in [delivery.key].
 func (d delivery) FirstFormatKey(joined string) string {
 	part := strings.TrimPrefix(joined, idem.JoinKey(message.HandlerNameFromCtx(d.Context())))
 	_, key, _ := strings.Cut(part, ":")

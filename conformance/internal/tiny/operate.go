@@ -110,7 +110,8 @@ func (s *Store) Resolve(_ context.Context, p driver.ResolveParams) (driver.Resol
 	return driver.ResolveResult{Applied: true}, nil
 }
 
-// erase removes the outcome of a record in the given state. If the key is free, it also removes the steps.
+// erase removes the outcome of a record in the given state. If the key is free, it also removes the
+// steps.
 func (s *Store) erase(k driver.Key, state driver.State) {
 	r, ok := s.Records[k]
 	if !ok {

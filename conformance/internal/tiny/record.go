@@ -23,8 +23,8 @@ func timeLeft(now, t time.Time) time.Duration {
 	return max(t.Sub(now), 0)
 }
 
-// retentionStart returns the time that retention counts from. That's the end of the lease for a claimed record,
-// and otherwise the time of its completion or release.
+// retentionStart returns the time that retention counts from. That's the end of the lease for a
+// claimed record, and otherwise the time of its completion or release.
 func (r Record) retentionStart() time.Time {
 	if r.State == driver.StateClaimed {
 		return r.LeaseEnd
@@ -32,7 +32,8 @@ func (r Record) retentionStart() time.Time {
 	return r.EndedAt
 }
 
-// At returns the record's state at the given time, and when that state ends. State 0 means that the key is free.
+// At returns the record's state at the given time, and when that state ends. State 0 means that the
+// key is free.
 func (r Record) At(now time.Time) (driver.State, time.Time) {
 	state := r.State
 	switch {

@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// withStepRetention keeps a step from expiring while its call could still run again. If r is a step whose
-// generation has no outcome yet, it returns r with unlimited retention.
+// withStepRetention keeps a step from expiring while its call could still run again. If r is a step
+// whose generation has no outcome yet, it returns r with unlimited retention.
 func (s *Store) withStepRetention(r Record) Record {
 	if r.Step == nil {
 		return r

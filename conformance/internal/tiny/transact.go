@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// tx is an open transaction. It tracks the records to restore on rollback and the effects to store on commit.
+// tx is an open transaction. It tracks the records to restore on rollback and the effects to store
+// on commit.
 type tx struct {
 	store      *Store
 	connBroken <-chan struct{} // closed when the transaction's connection breaks
@@ -174,7 +175,8 @@ func (s *Store) commit(t *tx) {
 	}
 }
 
-// rollback undoes the writes made since the savepoint by the call at this depth and any calls nested in it.
+// rollback undoes the writes made since the savepoint by the call at this depth and any calls
+// nested in it.
 func (s *Store) rollback(t *tx, savepoint, depth int) {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()

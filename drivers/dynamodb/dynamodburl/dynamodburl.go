@@ -6,8 +6,8 @@
 // The driver is a preview that was tested against an emulator and not yet against AWS.
 //
 // The credentials, the endpoint, and the default region come from the AWS SDK's usual sources, such
-// as AWS_PROFILE, AWS_ENDPOINT_URL_DYNAMODB, and AWS_REGION. Opening a store reads one item to check
-// that the table exists, and never creates the table.
+// as AWS_PROFILE, AWS_ENDPOINT_URL_DYNAMODB, and AWS_REGION. Opening a store reads one item to
+// check that the table exists, and never creates the table.
 //
 // [stores.Options.Timeout] limits each attempt of a request, and [stores.Options.MaxConnections]
 // limits only the idle connections.
@@ -78,7 +78,8 @@ func loadConfig(ctx context.Context, region string) (aws.Config, error) {
 	return cfg, nil
 }
 
-// newHTTPClient returns a client with the SDK's transport settings, including AWS_CA_BUNDLE, whose connections can be closed.
+// newHTTPClient returns a client with the SDK's transport settings, including AWS_CA_BUNDLE, whose
+// connections can be closed.
 func newHTTPClient(cfg aws.Config, o stores.Options) *http.Client {
 	configured, ok := cfg.HTTPClient.(*awshttp.BuildableClient)
 	if !ok {
@@ -96,7 +97,8 @@ func newHTTPClient(cfg aws.Config, o stores.Options) *http.Client {
 	}
 }
 
-// explainedCredentials adds advice to a provider's errors and keeps secrets out of them, including when it refreshes.
+// explainedCredentials adds advice to a provider's errors and keeps secrets out of them, including
+// when it refreshes.
 type explainedCredentials struct{ provider aws.CredentialsProvider }
 
 func (c explainedCredentials) Retrieve(ctx context.Context) (aws.Credentials, error) {
@@ -115,7 +117,8 @@ func explainCredentialsError(err error) error {
 	}
 }
 
-// checkTable reads an item instead of calling Verify, so that operators can still open a table whose settings became unfit.
+// checkTable reads an item instead of calling Verify, so that operators can still open a table
+// whose settings became unfit.
 func checkTable(ctx context.Context, store *idemdynamodb.Store) error {
 	ctx, cancel := context.WithTimeout(ctx, firstReadTimeout)
 	defer cancel()

@@ -16,7 +16,8 @@ var regionPattern = regexp.MustCompile(`^[a-z][a-z0-9-]*$`)
 // location identifies a table. An empty region stands for the SDK's default.
 type location struct{ table, region string }
 
-// parse returns the table that a URL names. Its errors never quote the URL, because any part could be a misplaced secret.
+// parse returns the table that a URL names. Its errors never quote the URL, because any part could
+// be a misplaced secret.
 func parse(u stores.URL) (location, error) {
 	rest, hasSlashes := strings.CutPrefix(u.Address, "dynamodb://")
 	table, query, _ := strings.Cut(rest, "?")

@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
-// startWithTLS starts a server that insists on TLS and on a client certificate, and returns its port.
+// startWithTLS starts a server that insists on TLS and on a client certificate, and returns its
+// port.
 func startWithTLS(t *testing.T, certificates string) string {
 	t.Helper()
 

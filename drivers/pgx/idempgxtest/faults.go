@@ -23,8 +23,8 @@ func withhold(ctx context.Context, conn *pgx.Conn, err error) context.Context {
 	return failedContext{Context: done, err: err}
 }
 
-// failedContext is done, but was neither canceled nor expired. A handler may have a special case for those errors, which would hide
-// what it does after any other.
+// failedContext is done, but was neither canceled nor expired. A handler may have a special case
+// for those errors, which would hide what it does after any other.
 type failedContext struct {
 	context.Context //nolint:containedctx // it is a context
 
@@ -33,8 +33,9 @@ type failedContext struct {
 
 func (c failedContext) Err() error { return c.err }
 
-// commitAndLoseReply commits, and then makes pgx time out on its own commit, which finds no transaction. If we closed the connection
-// or canceled the context instead, pgx's error would claim that nothing was sent, and that it's safe to retry.
+// commitAndLoseReply commits, and then makes pgx time out on its own commit, which finds no
+// transaction. If we closed the connection or canceled the context instead, pgx's error would claim
+// that nothing was sent, and that it's safe to retry.
 func commitAndLoseReply(ctx context.Context, conn *pgx.Conn, commit string) (pgconn.CommandTag, error) {
 	results, err := conn.PgConn().Exec(ctx, commit).ReadAll()
 	if err != nil {

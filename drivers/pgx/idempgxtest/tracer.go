@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/sqlsim"
 )
 
-// tracer reports each statement to the simulation. It's the only hook that pgx calls for every statement on a concrete
-// *pgxpool.Pool, which is what handlers accept.
+// tracer reports each statement to the simulation. It's the only hook that pgx calls for every
+// statement on a concrete *pgxpool.Pool, which is what handlers accept.
 type tracer struct {
 	sessions sync.Map // from *pgx.Conn to sqlsim.Session, once the connection is set up
 	prepared sync.Map // from the name of a prepared statement to its text
@@ -27,7 +27,8 @@ func (t *tracer) sessionOf(conn *pgx.Conn) (sqlsim.Session, bool) {
 	return session, ok
 }
 
-// closeSockets ends every connection. Only its socket is safe to close while a frozen goroutine is using a connection.
+// closeSockets ends every connection. Only its socket is safe to close while a frozen goroutine is
+// using a connection.
 func (t *tracer) closeSockets() {
 	for key := range t.sessions.Range {
 		if conn, ok := key.(*pgx.Conn); ok {
@@ -68,7 +69,8 @@ func (t *tracer) after(ctx context.Context, conn *pgx.Conn, s sqlsim.Statement, 
 	if !ok {
 		return
 	}
-	// PostgreSQL responds to the commit of an aborted transaction with ROLLBACK rather than an error.
+	// PostgreSQL responds to the commit of an aborted transaction with ROLLBACK rather than an
+	// error.
 	if tag.String() == "ROLLBACK" && strings.EqualFold(s.Text, "commit") {
 		err = pgx.ErrTxCommitRollback
 	}

@@ -44,7 +44,8 @@ func TestConformanceBehindSentinel(t *testing.T) {
 	conform(t, sentinel(t))
 }
 
-// conform runs the conformance suite with two clients. The results must be the same as with rueidis.
+// conform runs the conformance suite with two clients. The results must be the same as with
+// rueidis.
 func conform(t *testing.T, o *redis.UniversalOptions) {
 	t.Helper()
 	var clocks storeclock.Redis

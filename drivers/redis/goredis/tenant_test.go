@@ -48,7 +48,8 @@ func TestTenantsOfAHookShareNeitherPipelinesNorAnswers(t *testing.T) {
 	const tenants = 200
 	client := dial(t, standalone(t))
 	client.AddHook(byTenant{})
-	// Until the first request reveals the hook, the other calls wait for it, which takes longer on a busy machine.
+	// Until the first request reveals the hook, the other calls wait for it, which takes longer on
+	// a busy machine.
 	op, err := idem.New("payments", open(t, client), idem.AtLeastOnce, idem.WithWait(time.Minute))
 	testenv.Must(t, err)
 

@@ -66,8 +66,8 @@ func (w *wire) deadline() (latest time.Time) {
 	return latest
 }
 
-// of calls f, and returns the EVAL, EVALSHA, WAIT and WAITAOF commands sent meanwhile. Each string lists the commands
-// of one connection, for example "EVALSHA WAIT".
+// of calls f, and returns the EVAL, EVALSHA, WAIT and WAITAOF commands sent meanwhile. Each string
+// lists the commands of one connection, for example "EVALSHA WAIT".
 func (w *wire) of(f func()) []string {
 	w.mu.Lock()
 	for _, c := range w.conns {

@@ -1,5 +1,5 @@
-// Package etcdtest runs an etcd cluster for a test. It needs the etcd binary, which Debian ships in the
-// etcd-server package.
+// Package etcdtest runs an etcd cluster for a test. It needs the etcd binary, which Debian ships in
+// the etcd-server package.
 package etcdtest
 
 import (
@@ -94,8 +94,8 @@ func (c *Cluster) connect(endpoints ...string) *clientv3.Client {
 	return client
 }
 
-// KillLeader simulates a crash of the leader, restarts it once the others elect a new one, and waits for
-// all members to respond. It must not be called concurrently.
+// KillLeader simulates a crash of the leader, restarts it once the others elect a new one, and
+// waits for all members to respond. It must not be called concurrently.
 func (c *Cluster) KillLeader() error {
 	leader, err := c.await()
 	if err != nil {
@@ -108,8 +108,8 @@ func (c *Cluster) KillLeader() error {
 	return c.startAll()
 }
 
-// KeepKillingLeaders calls [Cluster.KillLeader] in the background, immediately and then every few seconds
-// until the test ends.
+// KeepKillingLeaders calls [Cluster.KillLeader] in the background, immediately and then every few
+// seconds until the test ends.
 func (c *Cluster) KeepKillingLeaders() {
 	ended := make(chan struct{})
 	c.t.Cleanup(func() { <-ended })
@@ -169,7 +169,8 @@ func (c *Cluster) await() (leader int, err error) {
 	return 0, fmt.Errorf("etcd has no leader after %v; the log of its first member ends with:\n%s", patience, log[max(len(log)-2000, 0):])
 }
 
-// leads reports whether the member is the leader. It returns an error unless the member can answer a read.
+// leads reports whether the member is the leader. It returns an error unless the member can answer
+// a read.
 func (m *member) leads(ctx context.Context, limit time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -11,7 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// wantErrorType calls a function twice that fails with err, and checks the error.type of the calls with the given outcome.
+// wantErrorType calls a function twice that fails with err, and checks the error.type of the calls
+// with the given outcome.
 func wantErrorType(t *testing.T, err error, outcome, want string) {
 	t.Helper()
 	r := newRecorder(t)
@@ -24,7 +25,8 @@ func wantErrorType(t *testing.T, err error, outcome, want string) {
 	}
 }
 
-// Prometheus can't tell an empty label from a missing one, so it would mix these replays up with those of successes.
+// Prometheus can't tell an empty label from a missing one, so it would mix these replays up with
+// those of successes.
 func TestReplayedFailureWithoutATypeHasTheErrorTypeOther(t *testing.T) {
 	t.Parallel()
 	declined := errors.New("declined")

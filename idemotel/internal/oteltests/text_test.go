@@ -36,8 +36,8 @@ func (s renamedStore) Capabilities() driver.Capabilities {
 	return capabilities
 }
 
-// reportedTexts makes calls that have the given text wherever a program can supply one. It returns the strings in their spans and
-// metrics, by the place where they appear.
+// reportedTexts makes calls that have the given text wherever a program can supply one. It returns
+// the strings in their spans and metrics, by the place where they appear.
 func reportedTexts(t *testing.T, given string) map[string][]string {
 	t.Helper()
 	r := newRecorder(t)

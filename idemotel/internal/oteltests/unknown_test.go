@@ -40,7 +40,8 @@ func (l *hookedLister) List(ctx context.Context, p driver.ListParams) (driver.Li
 	return store.List(context.WithoutCancel(ctx), p)
 }
 
-// wantUnknownGauges checks the gauges of the operation "payments" once the background count is idle.
+// wantUnknownGauges checks the gauges of the operation "payments" once the background count is
+// idle.
 func (r *recorder) wantUnknownGauges(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()

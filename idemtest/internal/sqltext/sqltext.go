@@ -1,4 +1,5 @@
-// Package sqltext finds out what a SQL statement does from its keywords. It isn't a parser, so it accepts any text in any dialect.
+// Package sqltext finds out what a SQL statement does from its keywords. It isn't a parser, so it
+// accepts any text in any dialect.
 package sqltext
 
 import (
@@ -23,8 +24,8 @@ const (
 // Summary describes a statement.
 type Summary struct {
 	Kind Kind
-	// Name is the verb and any table, as in "UPDATE accounts". It leaves out whatever may differ between runs, such as values
-	// and the random names that ORMs give to savepoints.
+	// Name is the verb and any table, as in "UPDATE accounts". It leaves out whatever may differ
+	// between runs, such as values and the random names that ORMs give to savepoints.
 	Name      string
 	Savepoint string // set for Savepoint and RollbackToSavepoint
 }
@@ -67,8 +68,9 @@ func Summarize(text string) Summary {
 	return Summary{Name: strings.TrimSpace(verb + " " + findSource(rest))}
 }
 
-// findWrite returns the name of the first write. Its verb must begin a statement, or come next to a parenthesis of a WITH
-// clause, which rules out FOR UPDATE. It must also have a table, which rules out the REPLACE function.
+// findWrite returns the name of the first write. Its verb must begin a statement, or come next to a
+// parenthesis of a WITH clause, which rules out FOR UPDATE. It must also have a table, which rules
+// out the REPLACE function.
 func findWrite(tokens []token) (name string, ok bool) {
 	for i, t := range tokens {
 		if !t.isKeyword(writeVerbs...) || i > 0 && !tokens[i-1].isSymbol(";", "(", ")") {
@@ -85,8 +87,8 @@ func findWrite(tokens []token) (name string, ok bool) {
 	return "", false
 }
 
-// findSource returns the table that a query reads, or "". It prefers the FROM with the fewest parentheses around it, so that a
-// subquery or EXTRACT(epoch FROM paid_at) doesn't name the query.
+// findSource returns the table that a query reads, or "". It prefers the FROM with the fewest
+// parentheses around it, so that a subquery or EXTRACT(epoch FROM paid_at) doesn't name the query.
 func findSource(tokens []token) (table string) {
 	var depth, tableDepth int
 	for i, t := range tokens {
@@ -104,7 +106,8 @@ func findSource(tokens []token) (table string) {
 	return table
 }
 
-// tableAt returns the table that tokens begin with, or "". It leaves out the schema, which tests often name at random.
+// tableAt returns the table that tokens begin with, or "". It leaves out the schema, which tests
+// often name at random.
 func tableAt(tokens []token) string {
 	for len(tokens) > 2 && tokens[0].isName() && tokens[1].isSymbol(".") {
 		tokens = tokens[2:]

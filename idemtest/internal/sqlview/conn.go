@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/sqlsim"
 )
 
-// conn is one of a view's connections. It borrows a real connection for its first statement, and keeps it until it's closed.
+// conn is one of a view's connections. It borrows a real connection for its first statement, and
+// keeps it until it's closed.
 type conn struct {
 	connector *connector
 	session   sqlsim.Session
@@ -67,7 +68,8 @@ func (c *conn) sendNow(ctx context.Context, send sendFunc) sqlsim.Result {
 		return sqlsim.Result{Err: err}
 	}
 
-	// A statement that waits for a lock would otherwise keep c.mu forever, and the process couldn't end.
+	// A statement that waits for a lock would otherwise keep c.mu forever, and the process couldn't
+	// end.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := context.AfterFunc(c.connector.alive, cancel)
@@ -85,7 +87,8 @@ func (c *conn) sendNow(ctx context.Context, send sendFunc) sqlsim.Result {
 	return send(ctx, c.borrowed)
 }
 
-// release rolls back any transaction and returns the real connection. abandoned means that the process ended while it held c.
+// release rolls back any transaction and returns the real connection. abandoned means that the
+// process ended while it held c.
 func (c *conn) release(abandoned bool) {
 	c.session.End()
 	_ = c.rollBack() // there may be no transaction
@@ -111,8 +114,8 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// IsValid makes the view close each connection after use, whatever limits the application sets. If it kept one idle, the store
-// could never borrow it from the real pool.
+// IsValid makes the view close each connection after use, whatever limits the application sets. If
+// it kept one idle, the store could never borrow it from the real pool.
 func (*conn) IsValid() bool { return false }
 
 // CheckNamedValue accepts every argument, so that the real driver converts it.

@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/sqlsim"
 )
 
-// rows is a query's complete result. Because it's read up front, a crash never finds the real connection busy.
+// rows is a query's complete result. Because it's read up front, a crash never finds the real
+// connection busy.
 type rows struct {
 	columns []*sql.ColumnType
 	unread  [][]any

@@ -1,8 +1,9 @@
 // Package sqlview gives a simulated process its own view of a database/sql pool.
 //
-// A view is a second pool, whose driver reports each statement to the simulation and then sends it through the real pool. It needs
-// no DSN, and it attributes even a statement without a context to the right process. A crash freezes the caller above the real
-// pool, where it holds none of that pool's locks, so the real transaction can still be rolled back.
+// A view is a second pool, whose driver reports each statement to the simulation and then sends it
+// through the real pool. It needs no DSN, and it attributes even a statement without a context to
+// the right process. A crash freezes the caller above the real pool, where it holds none of that
+// pool's locks, so the real transaction can still be rolled back.
 package sqlview
 
 import (
@@ -19,8 +20,9 @@ import (
 type Config struct {
 	Pool      *sql.DB // the real pool
 	Simulator sqlsim.Simulator
-	// KeepsConnections is for SQLite, where closing the last connection deletes an in-memory database. Otherwise, a real
-	// connection is closed after a fault, which is the only portable way to free its session's locks.
+	// KeepsConnections is for SQLite, where closing the last connection deletes an in-memory
+	// database. Otherwise, a real connection is closed after a fault, which is the only portable
+	// way to free its session's locks.
 	KeepsConnections bool
 }
 

@@ -33,7 +33,8 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 		if result, err = readAll(ctx, to, s); err != nil {
 			return sqlsim.Result{Err: err}
 		}
-		// A write with RETURNING returns each row that it changed, but without columns, there's no telling.
+		// A write with RETURNING returns each row that it changed, but without columns, there's no
+		// telling.
 		return sqlsim.Result{Unchanged: len(result.columns) > 0 && len(result.unread) == 0}
 	})
 	if err != nil {
@@ -53,7 +54,8 @@ func newStatement(text string, args []driver.NamedValue) sqlsim.Statement {
 	return s
 }
 
-// Prepare implements [driver.Conn]. The statement sends its text each time, because a view keeps no connection to prepare it on.
+// Prepare implements [driver.Conn]. The statement sends its text each time, because a view keeps no
+// connection to prepare it on.
 func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{conn: c, text: text}, nil }
 
 type stmt struct {

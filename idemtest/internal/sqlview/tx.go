@@ -15,7 +15,8 @@ func (c *conn) Begin() (driver.Tx, error) { return c.BeginTx(context.Background(
 func (c *conn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx, error) {
 	begin := sqlsim.Statement{Text: "BEGIN", EndsWithContext: true}
 	err := c.run(ctx, begin, func(ctx context.Context, _ sender) (result sqlsim.Result) {
-		// The view rolls back when ctx is done. If the real pool did so too, the session wouldn't see it.
+		// The view rolls back when ctx is done. If the real pool did so too, the session wouldn't
+		// see it.
 		ctx = context.WithoutCancel(ctx)
 		c.tx, result.Err = c.borrowed.BeginTx(ctx, &sql.TxOptions{Isolation: sql.IsolationLevel(opts.Isolation), ReadOnly: opts.ReadOnly})
 		return result

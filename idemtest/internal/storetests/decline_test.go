@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/failing"
 )
 
-// withdrawExactlyOnce writes before it finds out whether the balance is enough, so a decline has something to roll back.
+// withdrawExactlyOnce writes before it finds out whether the balance is enough, so a decline has
+// something to roll back.
 func withdrawExactlyOnce(ctx context.Context) error {
 	tx, _ := idemsql.Tx(ctx)
 	if err := exec(record)(ctx, tx.Tx); err != nil {
@@ -29,7 +30,8 @@ func (s service) storingDeclines(pay func(context.Context) error) idemtest.Call 
 	return idemtest.Do(func(ctx context.Context) error { return idem.Do(ctx, "payment-1", pay, idem.On(op)) })
 }
 
-// readingFirst returns a handler that reads from the pool, which needs a second connection, before it withdraws.
+// readingFirst returns a handler that reads from the pool, which needs a second connection, before
+// it withdraws.
 func readingFirst(mistaken bool) func(service) idemtest.Call {
 	return func(s service) idemtest.Call {
 		return s.storingDeclines(func(ctx context.Context) error {

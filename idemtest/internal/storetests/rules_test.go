@@ -347,7 +347,8 @@ var rules = map[string]rule{
 	},
 }
 
-// payWithClassifier returns the database's errors unchanged. If it's mistaken, its classifier calls all of them final.
+// payWithClassifier returns the database's errors unchanged. If it's mistaken, its classifier calls
+// all of them final.
 func payWithClassifier(s service, mistaken bool) idemtest.Call {
 	classifier := idem.WithClassifier(func(err error) idem.FailureKind {
 		if mistaken || errors.Is(err, errDeclined) {

@@ -193,7 +193,8 @@ func TestFaultFreesTheLocksOfASession(t *testing.T) {
 	b.explore(t, func(s service) idemtest.Call {
 		return s.serve(func(ctx context.Context) error { return s.withAdvisoryLock(ctx, s.pay) })
 	}, idemtest.WithCheck(func(idemtest.End) error {
-		// Two connections can't both be the one that kept the lock, so one of them would wait for it.
+		// Two connections can't both be the one that kept the lock, so one of them would wait for
+		// it.
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		for range 2 {

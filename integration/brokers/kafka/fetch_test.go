@@ -30,7 +30,8 @@ func TestRecordOfAnAbortedTransactionIsNotHandled(t *testing.T) {
 	g.wants(t, "first", "last")
 }
 
-// truncateAt makes the broker elect a leader whose copy of the first partition diverges at the offset.
+// truncateAt makes the broker elect a leader whose copy of the first partition diverges at the
+// offset.
 func (g *group) truncateAt(offset int64) {
 	g.cluster.ControlKey(int16(kmsg.OffsetForLeaderEpoch), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		partition := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()

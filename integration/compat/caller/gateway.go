@@ -20,8 +20,8 @@ routes:
   - match: POST /users/{user}/charges
 `
 
-// overGateway sends a request through the command idem, which is in the folder of this program. It uses only SQLite,
-// because the first gateway could not be told the name of its table.
+// overGateway sends a request through the command idem, which is in the folder of this program. It
+// uses only SQLite, because the first gateway could not be told the name of its table.
 func overGateway(ctx context.Context, p *play) string {
 	if p.place.sqlDriver != "sqlite" {
 		return notApplicable

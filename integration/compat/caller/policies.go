@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// ofPolicies has the scenarios for a stored ExactlyOnce failure and for a key that WithRerunWindow held. A version without
-// those options plays them only to read the records of a later one.
+// ofPolicies has the scenarios for a stored ExactlyOnce failure and for a key that WithRerunWindow
+// held. A version without those options plays them only to read the records of a later one.
 var ofPolicies = map[string]scenario{
 	"stored decline": func(ctx context.Context, p *play) string {
 		if !p.store.Capabilities().Guarantees.Has(idem.ExactlyOnce) {
@@ -22,7 +22,8 @@ var ofPolicies = map[string]scenario{
 // shortWindow is the shortest rerun window that idem accepts.
 const shortWindow = time.Millisecond
 
-// retryLate makes a call that times out after it charges, and repeats the call once the rerun window has passed.
+// retryLate makes a call that times out after it charges, and repeats the call once the rerun
+// window has passed.
 func (p *play) retryLate(ctx context.Context, charge func(context.Context) (string, error)) string {
 	op := p.operation(idem.AtLeastOnce, limitReruns...)
 	pay := func(ctx context.Context) (string, error) {

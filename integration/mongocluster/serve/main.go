@@ -1,5 +1,5 @@
-// Command serve runs a MongoDB cluster for scripts/services, until it gets a signal or a server ends. When the cluster accepts
-// writes, it creates the file "ready" in the folder of the data.
+// Command serve runs a MongoDB cluster for scripts/services, until it gets a signal or a server
+// ends. When the cluster accepts writes, it creates the file "ready" in the folder of the data.
 package main
 
 import (

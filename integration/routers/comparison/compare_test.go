@@ -40,8 +40,8 @@ type kit[M, H any] struct {
 	middlewares map[string]func() M
 	handlers    map[string]H // the ways to answer or to fail
 	adapter     func(protection) M
-	// build returns an application with recovery and a middleware that fills in seen, then the chain, then a route
-	// for each handler.
+	// build returns an application with recovery and a middleware that fills in seen, then the
+	// chain, then a route for each handler.
 	build func(seen *observation, chain []M, handlers map[string]H) application
 }
 
@@ -118,7 +118,8 @@ func protect(t *testing.T, transactional driver.Driver, g idem.Guarantee) protec
 	if g == idem.ExactlyOnce {
 		op = stores.Operation(t, "payments", transactional, g)
 	} else {
-		// Only NewOperation stores the unnamed error, which shows how an adapter replays an error that it can't restore.
+		// Only NewOperation stores the unnamed error, which shows how an adapter replays an error
+		// that it can't restore.
 		op = stores.LenientOperation(t, "payments", stores.Memory(t), g, idem.ReplayableSentinel("declined", errNamed))
 	}
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
@@ -126,7 +127,8 @@ func protect(t *testing.T, transactional driver.Driver, g idem.Guarantee) protec
 	return protect
 }
 
-// differences compares a first request with the same request without idem, and its duplicate with the first.
+// differences compares a first request with the same request without idem, and its duplicate with
+// the first.
 func (c combination) differences(without, first, duplicate observation) (found []difference) {
 	add := func(isDuplicate bool, got, want map[string]string) {
 		aspects := maps.Clone(got)

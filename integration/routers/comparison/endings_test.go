@@ -25,7 +25,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgin"
 )
 
-// Fiber's adapters run the same checks in their own modules, where they also meet the oldest version of Fiber.
+// Fiber's adapters run the same checks in their own modules, where they also meet the oldest
+// version of Fiber.
 func TestRetryAfterATimeoutReceivesOnlyWhatTheHandlerSent(t *testing.T) {
 	t.Parallel()
 	standardTimeout := func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Hour, "too late") }
@@ -86,8 +87,8 @@ func chiWith(timeout func(http.Handler) http.Handler) func(*testing.T, *timeouts
 	}
 }
 
-// ginWithWaitingTimeout imitates version 1.2 of gin-contrib's timeout, which needs a newer Go than the workspace. Unlike
-// [ginTimeout], it waits for the handler after it responds.
+// ginWithWaitingTimeout imitates version 1.2 of gin-contrib's timeout, which needs a newer Go than
+// the workspace. Unlike [ginTimeout], it waits for the handler after it responds.
 func ginWithWaitingTimeout(t *testing.T, p *timeouts.Payment) string {
 	t.Helper()
 	timeout := func(c *gin.Context) {

@@ -12,14 +12,15 @@ import (
 	"github.com/gin-gonic/gin"
 )
 
-// ginTimeout stands in for the timeout of gin-contrib, which not every module proxy has. It runs the rest of the chain in
-// another goroutine, and holds the response back. If the time runs out first, respond answers instead, and the chain goes
-// on without a client.
+// ginTimeout stands in for the timeout of gin-contrib, which not every module proxy has. It runs
+// the rest of the chain in another goroutine, and holds the response back. If the time runs out
+// first, respond answers instead, and the chain goes on without a client.
 func ginTimeout(limit time.Duration, respond gin.HandlerFunc) gin.HandlerFunc {
 	return ginTimeoutWithContext(func() (context.Context, context.CancelFunc) { return context.WithTimeout(context.Background(), limit) }, respond)
 }
 
-// ginTimeoutWithContext is like [ginTimeout], but a request's time runs out when the context from limit is done.
+// ginTimeoutWithContext is like [ginTimeout], but a request's time runs out when the context from
+// limit is done.
 func ginTimeoutWithContext(limit func() (context.Context, context.CancelFunc), respond gin.HandlerFunc) gin.HandlerFunc {
 	return func(c *gin.Context) {
 		limited, cancel := limit()
@@ -51,7 +52,8 @@ func ginTimeoutWithContext(limit func() (context.Context, context.CancelFunc), r
 	}
 }
 
-// heldResponse keeps a response until it is sent or dropped. Unlike the writer of gin, it keeps the first status.
+// heldResponse keeps a response until it is sent or dropped. Unlike the writer of gin, it keeps the
+// first status.
 type heldResponse struct {
 	gin.ResponseWriter
 

@@ -37,7 +37,8 @@ func TestLostResponseIsOmittedOnlyIfItsTransactionCommitted(t *testing.T) {
 
 func ginWithTimeoutThatLeaves(t *testing.T, p *timeouts.Payment) string {
 	t.Helper()
-	// Each request has its own engine, because gin would give the retry a context that the late chain still uses.
+	// Each request has its own engine, because gin would give the retry a context that the late
+	// chain still uses.
 	return serveQuietly(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		limit := func() (context.Context, context.CancelFunc) { return context.WithCancel(p.Limit(r.Context())) }
 		respond := func(c *gin.Context) { c.String(http.StatusRequestTimeout, "too late") }

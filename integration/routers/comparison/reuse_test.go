@@ -28,7 +28,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// In these tests, one router serves every request, so it reuses its contexts as it does in a service.
+// In these tests, one router serves every request, so it reuses its contexts as it does in a
+// service.
 
 const timeLimit = time.Second
 
@@ -101,7 +102,8 @@ func TestEchoNeverSendsIdemsLateResponseToTheNextClient(t *testing.T) {
 	}
 }
 
-// A different writer doesn't prove that echo reused the response, because middleware can replace it too.
+// A different writer doesn't prove that echo reused the response, because middleware can replace it
+// too.
 func TestEchoWritesThroughAWriterThatAHookInstalls(t *testing.T) {
 	t.Parallel()
 	for name, work := range map[string]time.Duration{"in time": 0, "after a deadline": 2 * timeLimit} {
@@ -194,7 +196,8 @@ func TestLateGinHandlerThatKeptItsWriterLeavesTheNextStatusAlone(t *testing.T) {
 	}
 }
 
-// lateRouter builds a router whose handler outlasts its time limit, and only then reads its customer's name and sends it back.
+// lateRouter builds a router whose handler outlasts its time limit, and only then reads its
+// customer's name and sends it back.
 type lateRouter func(protect func(http.Handler) http.Handler) http.Handler
 
 func lateGin(protect func(http.Handler) http.Handler) http.Handler {

@@ -23,7 +23,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// The errors of handlers. The central error handler of each application knows the first two by their identity.
+// The errors of handlers. The central error handler of each application knows the first two by
+// their identity.
 var (
 	errNamed     = errors.New("card declined") // the operation names it
 	errUnnamed   = errors.New("out of stock")
@@ -31,7 +32,8 @@ var (
 	errTransient = idem.Transient(errors.New("the bank does not answer"))
 )
 
-// statusOf returns the status with which an application answers err, or 0 if it leaves that to its router.
+// statusOf returns the status with which an application answers err, or 0 if it leaves that to its
+// router.
 func statusOf(err error) int {
 	switch {
 	case errors.Is(err, errNamed):

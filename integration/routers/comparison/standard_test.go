@@ -111,7 +111,8 @@ var standardHandlers = map[string]http.HandlerFunc{
 	},
 }
 
-// watch is the outermost middleware for net/http. It recovers, and reads what tracing and logging read.
+// watch is the outermost middleware for net/http. It recovers, and reads what tracing and logging
+// read.
 func watch(seen *observation) protection {
 	return func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

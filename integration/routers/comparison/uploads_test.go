@@ -23,7 +23,8 @@ import (
 // uploader sends a request to a server.
 type uploader func(*http.Request) (*http.Response, error)
 
-// fiberServers parse the bytes of each request as they do in production. With raw, they leave uploads unparsed.
+// fiberServers parse the bytes of each request as they do in production. With raw, they leave
+// uploads unparsed.
 var fiberServers = map[string]func(protect rules.Middleware, raw bool) uploader{
 	"idemfiber2": func(protect rules.Middleware, raw bool) uploader {
 		app := fiber2.New(fiber2.Config{DisablePreParseMultipartForm: raw})
@@ -43,7 +44,8 @@ var fiberServers = map[string]func(protect rules.Middleware, raw bool) uploader{
 	},
 }
 
-// upload sends a form, and returns the status. Each field is written as name=value; "@" before the value makes it a file.
+// upload sends a form, and returns the status. Each field is written as name=value; "@" before the
+// value makes it a file.
 func (send uploader) upload(t *testing.T, fields ...string) int {
 	t.Helper()
 	var body bytes.Buffer

@@ -1,7 +1,8 @@
 //go:build ignore
 
-// This program generates the client. The client has no migrations, so that only the generator needs their dependencies. After
-// changing the schema, run this in the same folder, and then run `make tidy`:
+// This program generates the client. The client has no migrations, so that only the generator needs
+// their dependencies. After changing the schema, run this in the same folder, and then run
+// `make tidy`:
 //
 //	GOWORK=off go run -mod=mod generate.go
 package main

@@ -88,7 +88,8 @@ func TestRecordThatHasChangedSinceItWasShownIsNotChanged(t *testing.T) {
 		if shown.Status != admin.Unknown {
 			t.Fatal(shown.Status)
 		}
-		// The process was slow, and not dead. It now stores its outcome, and the fence does not change.
+		// The process was slow, and not dead. It now stores its outcome, and the fence does not
+		// change.
 		_, err := d.Complete(t.Context(), driver.CompleteParams{
 			Key: p.Key, Token: p.Token, To: driver.StateCompleted, Outcome: outcome.FromOperator([]byte("1")), Retention: time.Hour, Format: 1,
 		})

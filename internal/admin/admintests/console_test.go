@@ -55,7 +55,8 @@ func TestOnlyChoiceForACommittedRequestIsSelected(t *testing.T) {
 	}
 }
 
-// consolePageOf searches the console for a key, as an operator who may change records, and returns the record's page.
+// consolePageOf searches the console for a key, as an operator who may change records, and returns
+// the record's page.
 func consolePageOf(t *testing.T, store *idemsql.Store, key string) string {
 	t.Helper()
 	pages, err := console.New(store, console.WithActions(func(*http.Request) (string, error) { return "ann", nil }))

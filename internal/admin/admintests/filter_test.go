@@ -38,7 +38,8 @@ func (d *smallPages) List(ctx context.Context, p driver.ListParams) (driver.List
 	return res, err
 }
 
-// fillRandomly gives each operation records in several scopes, with several statuses. Most of them are completed.
+// fillRandomly gives each operation records in several scopes, with several statuses. Most of them
+// are completed.
 func fillRandomly(t *testing.T, d driver.Driver, operations []string) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, 2))

@@ -22,7 +22,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// outbox is a program with a function of Later, and its operator. No call runs again unless the operator makes it due.
+// outbox is a program with a function of Later, and its operator. No call runs again unless the
+// operator makes it due.
 type outbox struct {
 	*admin.Store
 

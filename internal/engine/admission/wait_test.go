@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// burstWait is how long a call waits in a burst if its deadline is 10*slow away. That leaves time for two slow replies.
+// burstWait is how long a call waits in a burst if its deadline is 10*slow away. That leaves time
+// for two slow replies.
 const burstWait = 8 * slow
 
 // within returns a context with a deadline.

@@ -1,6 +1,6 @@
-// Package cache provides a size-limited map whose entries expire. When it's full, a new entry replaces one
-// that wasn't read recently. It picks that entry with the clock algorithm (F. Corbató, 1968) rather than an
-// LRU list, so that reads don't need an exclusive lock.
+// Package cache provides a size-limited map whose entries expire. When it's full, a new entry
+// replaces one that wasn't read recently. It picks that entry with the clock algorithm (F.
+// Corbató, 1968) rather than an LRU list, so that reads don't need an exclusive lock.
 package cache
 
 import (
@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Cache is safe for concurrent use. It has no goroutine or timer to shut down, so an expired entry stays in
-// memory until another needs its slot.
+// Cache is safe for concurrent use. It has no goroutine or timer to shut down, so an expired entry
+// stays in memory until another needs its slot.
 type Cache[K comparable, V any] struct {
 	mu          sync.RWMutex
 	index       map[K]int // the index in slots of each key
@@ -32,8 +32,9 @@ func New[K comparable, V any](size int) *Cache[K, V] {
 	return &Cache[K, V]{index: make(map[K]int), capacity: size}
 }
 
-// Version lets a caller detect deletions that race with its read from the store. Call it before the read
-// and pass the number to [Cache.Put], which drops the value if anything was deleted in the meantime.
+// Version lets a caller detect deletions that race with its read from the store. Call it before the
+// read and pass the number to [Cache.Put], which drops the value if anything was deleted in the
+// meantime.
 func (c *Cache[K, V]) Version() int64 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -55,8 +56,8 @@ func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 	return c.slots[i].value, true
 }
 
-// Put stores a value until the given time. It does nothing if anything was deleted since [Cache.Version]
-// returned version, because the value may predate that deletion.
+// Put stores a value until the given time. It does nothing if anything was deleted since
+// [Cache.Version] returned version, because the value may predate that deletion.
 func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,8 +72,8 @@ func (c *Cache[K, V]) Put(key K, value V, until time.Time, version int64) {
 	c.index[key] = i
 }
 
-// allocateSlot finds room for a new entry. If the cache is full, it evicts the next entry that's expired or
-// wasn't read since the clock hand last passed it.
+// allocateSlot finds room for a new entry. If the cache is full, it evicts the next entry that's
+// expired or wasn't read since the clock hand last passed it.
 func (c *Cache[K, V]) allocateSlot() int {
 	if len(c.slots) < c.capacity {
 		c.slots = append(c.slots, slot[K, V]{})

@@ -1,11 +1,13 @@
-// Package inflight lets concurrent callers with the same key share the first one's work. That caller leads
-// and reports its state, while the others follow. Unlike with golang.org/x/sync/singleflight, followers can
-// see the state while the work is under way, so they don't have to wait for it to end.
+// Package inflight lets concurrent callers with the same key share the first one's work. That
+// caller leads and reports its state, while the others follow. Unlike with
+// golang.org/x/sync/singleflight, followers can see the state while the work is under way, so they
+// don't have to wait for it to end.
 package inflight
 
 import "sync"
 
-// Group tracks which keys have a leader. It's safe for concurrent use, and its zero value is ready to use.
+// Group tracks which keys have a leader. It's safe for concurrent use, and its zero value is ready
+// to use.
 type Group[K comparable, S any] struct {
 	mu   sync.Mutex
 	work map[K]*Work[S]
@@ -18,8 +20,8 @@ type Work[S any] struct {
 	changed chan struct{} // closed when the state changes; nil if no follower is watching
 }
 
-// Join makes w the key's leader and returns nil. If the key already has a leader, it returns that leader's
-// work instead.
+// Join makes w the key's leader and returns nil. If the key already has a leader, it returns that
+// leader's work instead.
 func (g *Group[K, S]) Join(key K, w *Work[S]) *Work[S] {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -50,9 +52,9 @@ func (g *Group[K, S]) Report(w *Work[S], state S) {
 	w.setState(state)
 }
 
-// Leave ends w, so that the key's next caller becomes a leader. It calls last for the final state only if a
-// follower is watching. Otherwise, the final state is zero, and a follower that calls Watch later has to do
-// the work itself.
+// Leave ends w, so that the key's next caller becomes a leader. It calls last for the final state
+// only if a follower is watching. Otherwise, the final state is zero, and a follower that calls
+// Watch later has to do the work itself.
 //
 // last runs under a lock, so it must not block.
 func (g *Group[K, S]) Leave(key K, w *Work[S], last func() S) {
@@ -76,8 +78,8 @@ func (g *Group[K, S]) Forget(key K) {
 	delete(g.work, key)
 }
 
-// Abandon stops new callers from following w, which can keep running. Unlike [Group.Forget], it leaves a
-// newer leader in place.
+// Abandon stops new callers from following w, which can keep running. Unlike [Group.Forget], it
+// leaves a newer leader in place.
 func (g *Group[K, S]) Abandon(key K, w *Work[S]) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,8 +88,8 @@ func (g *Group[K, S]) Abandon(key K, w *Work[S]) {
 	}
 }
 
-// Watch returns the state of w, whether w is done, and a channel that is closed
-// when either changes.
+// Watch returns the state of w, whether w is done, and a channel that is closed when either
+// changes.
 func (g *Group[K, S]) Watch(w *Work[S]) (state S, done bool, changed <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

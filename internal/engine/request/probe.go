@@ -18,23 +18,24 @@ const (
 	largeProbeBackoff = wait.Longest      // the minimum time between large probes, if the last one got no reply
 )
 
-// These are the numbers of reads that a probe sends at once. It moves on to the next burst only if no read
-// gets a reply.
+// These are the numbers of reads that a probe sends at once. It moves on to the next burst only if
+// no read gets a reply.
 var (
 	smallProbeBurstSizes = []int{5}
-	// A large probe is for a request whose lease may expire. The lease can survive only one more attempt that hangs,
-	// so the probe has to close all dead connections. If a client has more dead idle connections than the sum of
-	// these sizes, it can still lose a 30-second lease.
+	// A large probe is for a request whose lease may expire. The lease can survive only one more
+	// attempt that hangs, so the probe has to close all dead connections. If a client has more dead
+	// idle connections than the sum of these sizes, it can still lose a 30-second lease.
 	largeProbeBurstSizes = []int{16, 32}
 )
 
-// deadConnProbe flushes dead connections out of a client's pool. When one connection hangs, the idle ones
-// usually do too, and each retry would wait on another of them until the lease expired. The probe sends a
-// burst of harmless reads instead, so that they all time out together and the client closes them.
+// deadConnProbe flushes dead connections out of a client's pool. When one connection hangs, the
+// idle ones usually do too, and each retry would wait on another of them until the lease expired.
+// The probe sends a burst of harmless reads instead, so that they all time out together and the
+// client closes them.
 //
-// A hung claim or read gets a small probe, while a renewal, outcome, or release gets a large one. Each size
-// starts at most every 5 seconds. If a large probe gets no reply at all, the store itself is probably slow
-// or down, so only small ones are sent for the next minute.
+// A hung claim or read gets a small probe, while a renewal, outcome, or release gets a large one.
+// Each size starts at most every 5 seconds. If a large probe gets no reply at all, the store itself
+// is probably slow or down, so only small ones are sent for the next minute.
 type deadConnProbe struct {
 	inspector driver.Inspector // nil: the driver has no harmless request
 
@@ -43,7 +44,8 @@ type deadConnProbe struct {
 	lastProbeDone                 chan struct{} // closed when the latest probe ends
 }
 
-// run starts a probe unless one started recently, and waits until the latest one ends or ctx is done.
+// run starts a probe unless one started recently, and waits until the latest one ends or ctx is
+// done.
 func (p *deadConnProbe) run(ctx context.Context, leaseMayExpire bool) {
 	if p.inspector == nil {
 		return
@@ -54,8 +56,8 @@ func (p *deadConnProbe) run(ctx context.Context, leaseMayExpire bool) {
 	}
 }
 
-// startIfDue returns a channel that's closed when the latest probe ends, whether or not it started a new
-// one.
+// startIfDue returns a channel that's closed when the latest probe ends, whether or not it started
+// a new one.
 func (p *deadConnProbe) startIfDue(ctx context.Context, leaseMayExpire bool) <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,14 +9,15 @@ import (
 	"github.com/idem-go/idem/internal/parallel"
 )
 
-// For each handler, a process runs up to maxRunningJobs jobs at once and queues up to maxQueuedJobs more.
-// Any beyond that aren't lost, but wait in the store until Resume finds them.
+// For each handler, a process runs up to maxRunningJobs jobs at once and queues up to maxQueuedJobs
+// more. Any beyond that aren't lost, but wait in the store until Resume finds them.
 const (
 	maxRunningJobs = 64
 	maxQueuedJobs  = 4096
 )
 
-// JobQueue starts the jobs of one handler that this process enqueued, so that they don't have to wait for Resume's next poll.
+// JobQueue starts the jobs of one handler that this process enqueued, so that they don't have to
+// wait for Resume's next poll.
 type JobQueue struct {
 	runs   *parallel.Queue
 	engine *engine.Engine
@@ -51,8 +52,8 @@ type JobGate struct {
 	skipped  atomic.Int64 // how many jobs were skipped since the last report
 }
 
-// CloseAtHalfDeadline closes the gate halfway to ctx's deadline, so that the jobs that are still queued then are skipped. Call end
-// when Drain returns. If any jobs were skipped, end calls report.
+// CloseAtHalfDeadline closes the gate halfway to ctx's deadline, so that the jobs that are still
+// queued then are skipped. Call end when Drain returns. If any jobs were skipped, end calls report.
 func (g *JobGate) CloseAtHalfDeadline(ctx context.Context, report func(skipped int64)) (end func()) {
 	deadline, ok := ctx.Deadline()
 	if !ok {

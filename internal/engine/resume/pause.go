@@ -19,8 +19,8 @@ func ScheduledPause(lease time.Duration, attempt int) time.Duration {
 	return min(retryBackoff(lease, attempt), maxJobBackoff)
 }
 
-// backoffForKey returns how long a key waits after its last claim. A failed reconciliation doesn't count as
-// an attempt, so the wait for an unknown outcome also grows with the key's age.
+// backoffForKey returns how long a key waits after its last claim. A failed reconciliation doesn't
+// count as an attempt, so the wait for an unknown outcome also grows with the key's age.
 func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	pause := retryBackoff(f.Lease, k.Attempt)
 	switch {
@@ -38,8 +38,8 @@ func backoffForKey(k *driver.UnfinishedKey, f *Function) time.Duration {
 	return pause
 }
 
-// retryBackoff returns the pause after an attempt. It starts at half a lease, doubles with each attempt up to
-// maxAttempts, and never exceeds an hour.
+// retryBackoff returns the pause after an attempt. It starts at half a lease, doubles with each
+// attempt up to maxAttempts, and never exceeds an hour.
 func retryBackoff(lease time.Duration, attempt int) time.Duration {
 	return wait.Backoff{First: lease / 4, Longest: maxRetryBackoff}.After(min(attempt, maxAttempts) + 1)
 }

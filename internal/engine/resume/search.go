@@ -13,8 +13,8 @@ import (
 const (
 	pageSize = 50 // how many keys of a function are handled before those of the next function
 
-	// updateResultTimeout is how long handlePage waits for a page's last updates. One that's stuck on a
-	// lock then continues in the background.
+	// updateResultTimeout is how long handlePage waits for a page's last updates. One that's stuck
+	// on a lock then continues in the background.
 	updateResultTimeout = 200 * time.Millisecond
 
 	// storeClockTolerance exceeds the resolution of any store's clock.
@@ -23,9 +23,9 @@ const (
 
 // dueKeyScanner finds one function's due keys.
 //
-// Running or postponing a key takes it off the due list, but keys that are unreadable or locked stay on it
-// for other processes. Any number of them can pile up ahead of the next runnable key, so the main pass
-// starts after them, and a second pass rechecks one page of them in each round:
+// Running or postponing a key takes it off the due list, but keys that are unreadable or locked
+// stay on it for other processes. Any number of them can pile up ahead of the next runnable key, so
+// the main pass starts after them, and a second pass rechecks one page of them in each round:
 //
 //	earliest                  mainPassMinDueAt             now
 //	| keys that were skipped ........ | keys that can run . |
@@ -49,7 +49,8 @@ func (r *resumer) scannerFor(f *Function) *dueKeyScanner {
 	return r.scanners[f.Scope]
 }
 
-// pageHandler handles the next page of due keys, and reports whether the round should call it again.
+// pageHandler handles the next page of due keys, and reports whether the round should call it
+// again.
 type pageHandler func(context.Context) (goOn bool, err error)
 
 func (s *dueKeyScanner) passesForRound() []pageHandler {
@@ -68,8 +69,8 @@ func (s *dueKeyScanner) passesForRound() []pageHandler {
 	return []pageHandler{main, s.rescanSkippedKeys}
 }
 
-// rescanSkippedKeys rechecks the keys before mainPassMinDueAt, in case they became runnable. It asks for
-// another page in the same round only if it found some.
+// rescanSkippedKeys rechecks the keys before mainPassMinDueAt, in case they became runnable. It
+// asks for another page in the same round only if it found some.
 func (s *dueKeyScanner) rescanSkippedKeys(ctx context.Context) (goOn bool, err error) {
 	p, err := s.handlePage(ctx, s.rescanCursor)
 	s.rescanHasSkippedKey = s.rescanHasSkippedKey || len(p.skipped) > 0
@@ -89,9 +90,9 @@ func (s *dueKeyScanner) rescanSkippedKeys(ctx context.Context) (goOn bool, err e
 type pageCursor struct {
 	minDueAt time.Time
 
-	// Keys with the same due time have no order, and a driver without [driver.FeatureDueAt] reports no due
-	// times at all. A page can therefore start with keys that the previous page skipped, and has to be
-	// longer to get past them.
+	// Keys with the same due time have no order, and a driver without [driver.FeatureDueAt] reports
+	// no due times at all. A page can therefore start with keys that the previous page skipped, and
+	// has to be longer to get past them.
 	skipped      map[string]bool
 	skippedTwice int // how many keys the last two pages both skipped
 }
@@ -121,12 +122,12 @@ type pageResult struct {
 	lastSkippedDueAt time.Time // the latest DueAt of a skipped key
 }
 
-// handlePage resumes the keys after the cursor. It returns an error if the store couldn't list them, or
-// couldn't update any.
+// handlePage resumes the keys after the cursor. It returns an error if the store couldn't list
+// them, or couldn't update any.
 func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageResult, err error) {
 	var minIdle time.Duration
-	// Once has to end even though calls fail again and new ones arrive, so it skips keys that became due
-	// after it began.
+	// Once has to end even though calls fail again and new ones arrive, so it skips keys that
+	// became due after it began.
 	if !s.onceStartedAt.IsZero() {
 		minIdle = time.Since(s.onceStartedAt) - storeClockTolerance
 	}
@@ -158,8 +159,9 @@ func (s *dueKeyScanner) handlePage(ctx context.Context, at pageCursor) (p pageRe
 	return p, err
 }
 
-// awaitUpdates collects up to n results within updateResultTimeout. It returns an error only if many
-// updates failed and none succeeded, which points to the store rather than to a few bad records.
+// awaitUpdates collects up to n results within updateResultTimeout. It returns an error only if
+// many updates failed and none succeeded, which points to the store rather than to a few bad
+// records.
 func (p *pageResult) awaitUpdates(results <-chan updateResult, n int) (err error) {
 	timer := time.NewTimer(updateResultTimeout)
 	defer timer.Stop()

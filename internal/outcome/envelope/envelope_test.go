@@ -90,7 +90,8 @@ func FuzzParse(f *testing.F) {
 		if err != nil || o.Transforms != nil {
 			return
 		}
-		// A length can be written with more bytes than necessary, so compare the outcomes and not the bytes.
+		// A length can be written with more bytes than necessary, so compare the outcomes and not
+		// the bytes.
 		again, err := envelope.Parse(append(envelope.AppendHeader(nil, o.Kind, o.Codec, o.Name, o.Text), o.Payload...))
 		if err != nil || again.Name != o.Name || !bytes.Equal(again.Payload, o.Payload) {
 			t.Fatalf("%+v, %v; want %+v", again, err, o)

@@ -1,5 +1,6 @@
-// Package allstores opens empty stores of every kind for tests, and removes them afterward. It imports SQLite and the
-// database clients, so tests that use it can't be beside a package that users import.
+// Package allstores opens empty stores of every kind for tests, and removes them afterward. It
+// imports SQLite and the database clients, so tests that use it can't be beside a package that
+// users import.
 package allstores
 
 import (
@@ -45,7 +46,8 @@ func Guarantees(name testenv.Name) []idem.Guarantee {
 	return []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce}
 }
 
-// Open returns an empty store. If its server is not available, the test ends as [testenv.Backend] says.
+// Open returns an empty store. If its server is not available, the test ends as [testenv.Backend]
+// says.
 func Open(tb testing.TB, name testenv.Name) driver.Driver {
 	tb.Helper()
 

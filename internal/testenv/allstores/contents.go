@@ -10,7 +10,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/rediskeys"
 )
 
-// Contains reports whether a record at the place contains the text. It reads the server, and does not ask the driver.
+// Contains reports whether a record at the place contains the text. It reads the server, and does
+// not ask the driver.
 func (p Place) Contains(tb testing.TB, text []byte) bool {
 	tb.Helper()
 

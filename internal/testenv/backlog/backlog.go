@@ -1,4 +1,5 @@
-// Package backlog measures what a store reads to send the calls of idem.Later that wait after an outage.
+// Package backlog measures what a store reads to send the calls of idem.Later that wait after an
+// outage.
 package backlog
 
 import (
@@ -22,14 +23,16 @@ const Functions = 10
 // Store is an empty store whose server counts what it reads.
 type Store struct {
 	Driver driver.Driver
-	// Copy adds n copies of each waiting call under other IDs. They are due, but after the calls that exist.
+	// Copy adds n copies of each waiting call under other IDs. They are due, but after the calls
+	// that exist.
 	Copy func(n int)
 	// Reads returns how many rows or keys the server reads during f.
 	Reads func(f func()) int
 }
 
-// WantConstantCost sends as many calls from a small backlog as from a large one. Each has failed once. The large backlog
-// may take twice as many reads for each call, and neither may take more than most.
+// WantConstantCost sends as many calls from a small backlog as from a large one. Each has failed
+// once. The large backlog may take twice as many reads for each call, and neither may take more
+// than most.
 func WantConstantCost(t *testing.T, most float64, open func() Store) {
 	t.Helper()
 	calls, factor := testenv.Size(100, 1000), testenv.Size(50, 100)

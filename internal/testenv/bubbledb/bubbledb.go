@@ -31,7 +31,8 @@ func New(tb testing.TB) *sql.DB {
 	return Open(tb, filepath.Join(tb.TempDir(), "test.db"))
 }
 
-// Open opens an SQLite file until the end of the test. In a bubble, time passes for idem's statements when the test sleeps.
+// Open opens an SQLite file until the end of the test. In a bubble, time passes for idem's
+// statements when the test sleeps.
 //
 // Outside of a bubble, the database keeps its own clock.
 func Open(tb testing.TB, file string) *sql.DB {
@@ -59,7 +60,8 @@ func (c connector) Connect(context.Context) (driver.Conn, error) {
 	return bubbleConn{conn}, err
 }
 
-// bubbleConn replaces the clock in each statement. It has no method but Prepare that takes a statement.
+// bubbleConn replaces the clock in each statement. It has no method but Prepare that takes a
+// statement.
 type bubbleConn struct{ driver.Conn }
 
 func (c bubbleConn) Prepare(query string) (driver.Stmt, error) {

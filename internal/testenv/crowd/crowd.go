@@ -1,4 +1,5 @@
-// Package crowd sends many requests with different keys at the same time, to test an example's business rules across keys.
+// Package crowd sends many requests with different keys at the same time, to test an example's
+// business rules across keys.
 package crowd
 
 import (
@@ -16,8 +17,8 @@ import (
 // concurrency is how many different requests are in flight.
 const concurrency = 4
 
-// Send sends the requests numbered 0 to n-1, and returns the status of each. Two clients send each request at the same time with
-// [SendUntilFinal], and the test fails if their responses differ.
+// Send sends the requests numbered 0 to n-1, and returns the status of each. Two clients send each
+// request at the same time with [SendUntilFinal], and the test fails if their responses differ.
 func Send(t *testing.T, handler http.Handler, n int, request func(i int) *http.Request) (statuses []int) {
 	t.Helper()
 	statuses = make([]int, n)
@@ -40,8 +41,8 @@ func Send(t *testing.T, handler http.Handler, n int, request func(i int) *http.R
 	return statuses
 }
 
-// SendUntilFinal repeats a request after a 409 or a server error. It eventually gives up, so that a broken handler fails its test
-// instead of hanging it.
+// SendUntilFinal repeats a request after a 409 or a server error. It eventually gives up, so that a
+// broken handler fails its test instead of hanging it.
 func SendUntilFinal(handler http.Handler, newRequest func() *http.Request) *httptest.ResponseRecorder {
 	const maxAttempts = 10_000
 	pause := time.NewTicker(10 * time.Millisecond)
@@ -67,7 +68,8 @@ func Count(statuses []int, status int) (n int) {
 	return n
 }
 
-// Postgres creates a schema with the given tables, and drops it when the test ends. The test must import pgx's database/sql driver.
+// Postgres creates a schema with the given tables, and drops it when the test ends. The test must
+// import pgx's database/sql driver.
 func Postgres(t *testing.T, tables string) *sql.DB {
 	t.Helper()
 	schema := testenv.UniqueName()

@@ -1,6 +1,7 @@
-// Package differential checks that a transaction that's correct without idem stays correct with it. It races two withdrawals with
-// different keys, first in plain transactions and then through idem, and lets one overtake the other before each statement in turn.
-// Whatever the plain transactions prevent, idem must prevent too.
+// Package differential checks that a transaction that's correct without idem stays correct with it.
+// It races two withdrawals with different keys, first in plain transactions and then through idem,
+// and lets one overtake the other before each statement in turn. Whatever the plain transactions
+// prevent, idem must prevent too.
 package differential
 
 import (
@@ -23,7 +24,8 @@ type Way struct {
 	Prepare func(key string) error
 	// Run runs the body in a transaction, and commits it if the body succeeds.
 	Run func(key string, body Body) error
-	// ReadsBeforeClaim marks a call that looks up older records in an open transaction, which is a documented exception.
+	// ReadsBeforeClaim marks a call that looks up older records in an open transaction, which is a
+	// documented exception.
 	ReadsBeforeClaim bool
 }
 
@@ -51,7 +53,8 @@ func (b *Bank) CreateTables(t *testing.T) {
 	t.Cleanup(func() { b.exec(t, "DROP TABLE @accounts", "DROP TABLE @entries") })
 }
 
-// Compare checks that each pattern that's correct in a plain transaction is also correct in each of the other ways.
+// Compare checks that each pattern that's correct in a plain transaction is also correct in each of
+// the other ways.
 func (b *Bank) Compare(t *testing.T, patterns []Pattern, plain Way, ways []Way) {
 	t.Helper()
 	if b.Server != testenv.SQLite && b.Level != sql.LevelSerializable && !b.overdraws(t, &sumWithoutLock, &plain) {
@@ -76,8 +79,9 @@ func (b *Bank) Compare(t *testing.T, patterns []Pattern, plain Way, ways []Way) 
 	}
 }
 
-// CheckUnrelatedCalls checks that two calls that share no key and no row neither wait for each other nor fail or run again.
-// It isn't for PostgreSQL at SERIALIZABLE, which reports some needless conflicts depending on where the rows happen to be stored.
+// CheckUnrelatedCalls checks that two calls that share no key and no row neither wait for each
+// other nor fail or run again. It isn't for PostgreSQL at SERIALIZABLE, which reports some needless
+// conflicts depending on where the rows happen to be stored.
 func (b *Bank) CheckUnrelatedCalls(t *testing.T, ways []Way) {
 	t.Helper()
 	for _, w := range ways {
@@ -91,7 +95,8 @@ func (b *Bank) CheckUnrelatedCalls(t *testing.T, ways []Way) {
 	}
 }
 
-// isDocumentedException reports whether docs/how-to/write-exactly-once.md warns about the combination.
+// isDocumentedException reports whether docs/how-to/write-exactly-once.md warns about the
+// combination.
 func (b *Bank) isDocumentedException(p *Pattern, w *Way) bool {
 	if b.Server == testenv.Postgres {
 		return p.locksTable && b.Level > sql.LevelReadCommitted

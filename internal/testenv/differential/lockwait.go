@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// HasLockWait reports whether a transaction waits for a lock on a table whose name begins with prefix.
+// HasLockWait reports whether a transaction waits for a lock on a table whose name begins with
+// prefix.
 func HasLockWait(ctx context.Context, db *sql.DB, server testenv.Name, prefix string) (waits bool, err error) {
 	if server == testenv.MariaDB {
 		return hasMariaDBLockWait(ctx, db, prefix)
@@ -23,7 +24,8 @@ func HasLockWait(ctx context.Context, db *sql.DB, server testenv.Name, prefix st
 	return waits, err
 }
 
-// hasMariaDBLockWait reads InnoDB's status, because the lock tables in information_schema aren't refreshed while anyone polls them.
+// hasMariaDBLockWait reads InnoDB's status, because the lock tables in information_schema aren't
+// refreshed while anyone polls them.
 func hasMariaDBLockWait(ctx context.Context, db *sql.DB, prefix string) (bool, error) {
 	var engine, name, status string
 	if err := db.QueryRowContext(ctx, "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status); err != nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// Pattern is one way for an application to withdraw an account's whole balance. It's correct at an isolation level if only one of
-// two concurrent withdrawals can be paid.
+// Pattern is one way for an application to withdraw an account's whole balance. It's correct at an
+// isolation level if only one of two concurrent withdrawals can be paid.
 type Pattern struct {
 	Name string
 
@@ -21,7 +21,8 @@ type Pattern struct {
 // statement is SQL in which @ stands for the prefix of the tables' names.
 type statement struct {
 	sql string
-	// isCondition means that the withdrawal is declined unless the statement selects a number above 0 or changes a row.
+	// isCondition means that the withdrawal is declined unless the statement selects a number above
+	// 0 or changes a row.
 	isCondition bool
 }
 
@@ -37,7 +38,8 @@ var (
 	allButPostgres  = []testenv.Name{testenv.SQLite, testenv.MySQL, testenv.MariaDB}
 )
 
-// LockThenSum is the pattern that overdraws an account if anything takes InnoDB's snapshot before the lock.
+// LockThenSum is the pattern that overdraws an account if anything takes InnoDB's snapshot before
+// the lock.
 var LockThenSum = Pattern{
 	Name: "lock the account, then sum the ledger", notOn: withoutRowLocks, locksThenReads: true,
 	statements: []statement{require("SELECT id FROM @accounts WHERE id = 1 FOR UPDATE"), sumLedger, addEntry},

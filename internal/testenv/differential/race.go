@@ -30,8 +30,8 @@ type raceResult struct {
 // keyCount makes keys ascending, so that they're neighbors in the index.
 var keyCount atomic.Int64
 
-// race runs the pattern twice. The first call pauses before the statement at pauseAt, or before it returns if there's no such
-// statement, until the second call ends or waits for a lock.
+// race runs the pattern twice. The first call pauses before the statement at pauseAt, or before it
+// returns if there's no such statement, until the second call ends or waits for a lock.
 func (b *Bank) race(t *testing.T, p *Pattern, w *Way, pauseAt int) (res raceResult) {
 	t.Helper()
 	b.exec(t, "DELETE FROM @accounts", "DELETE FROM @entries", "INSERT INTO @accounts VALUES (1, 100, 0)", "INSERT INTO @entries VALUES (1, 100)")
@@ -101,8 +101,9 @@ func (b *Bank) apply(ctx context.Context, p *Pattern, reached func(position int)
 	return nil
 }
 
-// awaitEndOrLockWait returns once ended is closed or a transaction waits for a lock on one of the tables. On SQLite, it returns
-// immediately, because a second transaction always waits for the first.
+// awaitEndOrLockWait returns once ended is closed or a transaction waits for a lock on one of the
+// tables. On SQLite, it returns immediately, because a second transaction always waits for the
+// first.
 func (b *Bank) awaitEndOrLockWait(ctx context.Context, ended <-chan struct{}) (waits bool, err error) {
 	if b.Server == testenv.SQLite {
 		return false, nil

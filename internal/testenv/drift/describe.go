@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// These functions describe an answer without what depends on the clock, and without the fields that package driver
-// does not define for it.
+// These functions describe an answer without what depends on the clock, and without the fields that
+// package driver does not define for it.
 
 func describeClaim(res driver.ClaimResult) string {
 	text := fmt.Sprintf("%v, own %v, first %v, attempt %d, fingerprint %q, %v, format %d",

@@ -1,9 +1,9 @@
-// Package drift compares a driver with the rules of package record. Both get the same random calls for one key, one
-// after the other, and must give the same answers. So a copy of a rule in a script, a statement or a model cannot drift
-// unnoticed.
+// Package drift compares a driver with the rules of package record. Both get the same random calls
+// for one key, one after the other, and must give the same answers. So a copy of a rule in a
+// script, a statement or a model cannot drift unnoticed.
 //
-// Each duration in a call is either over before the next call, or lasts for hours. So the answers do not depend on the
-// speed of the machine.
+// Each duration in a call is either over before the next call, or lasts for hours. So the answers
+// do not depend on the speed of the machine.
 package drift
 
 import (

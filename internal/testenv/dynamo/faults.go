@@ -7,7 +7,8 @@ import (
 	"net/http"
 )
 
-// Fault is a behavior of DynamoDB or the network that moto lacks. A fault that doesn't fit the request has no effect.
+// Fault is a behavior of DynamoDB or the network that moto lacks. A fault that doesn't fit the
+// request has no effect.
 type Fault int
 
 // The faults.
@@ -22,7 +23,8 @@ const (
 	StaleIndex       // an index returns what it returned last time, or nothing if it was never read
 )
 
-// Sometimes returns a function for [Proxy.Inject] that gives one in n requests one of the faults, at random.
+// Sometimes returns a function for [Proxy.Inject] that gives one in n requests one of the faults,
+// at random.
 func Sometimes(n int, faults ...Fault) func(Request) Fault {
 	return func(Request) Fault {
 		if rand.IntN(n) != 0 {
@@ -95,5 +97,6 @@ func errorReply(status int, exception string, fields Object) reply {
 	return reply{status, body}
 }
 
-// Resend sends a recorded request again, as if the network had delayed a copy of it. It reports whether the request succeeded.
+// Resend sends a recorded request again, as if the network had delayed a copy of it. It reports
+// whether the request succeeded.
 func (p *Proxy) Resend(r Request) bool { return p.forward(r).status == http.StatusOK }

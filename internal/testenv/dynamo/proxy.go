@@ -1,7 +1,8 @@
-// Package dynamo connects tests to moto, an emulator of DynamoDB, through a proxy that records requests and injects faults.
+// Package dynamo connects tests to moto, an emulator of DynamoDB, through a proxy that records
+// requests and injects faults.
 //
-// It doesn't import the AWS SDK, so any module can use it. Give a client [Proxy.URL] as its endpoint, [Region], and dummy
-// credentials, or give a program [Proxy.Env].
+// It doesn't import the AWS SDK, so any module can use it. Give a client [Proxy.URL] as its
+// endpoint, [Region], and dummy credentials, or give a program [Proxy.Env].
 package dynamo
 
 import (
@@ -43,7 +44,8 @@ type Request struct {
 	Response []byte // set only by [Proxy.TakeRequests]; empty if the reply was lost
 }
 
-// Proxy forwards one request at a time, because moto isn't atomic under concurrency. Its methods may be called concurrently.
+// Proxy forwards one request at a time, because moto isn't atomic under concurrency. Its methods
+// may be called concurrently.
 type Proxy struct {
 	URL string // the endpoint for clients
 
@@ -59,7 +61,8 @@ type Proxy struct {
 	indexReads map[string]reply // the last reply for each part of an index
 }
 
-// NewProxy starts a proxy that stops when the test ends. Without moto, it skips the test; see [testenv.Backend].
+// NewProxy starts a proxy that stops when the test ends. Without moto, it skips the test; see
+// [testenv.Backend].
 func NewProxy(tb testing.TB) *Proxy {
 	tb.Helper()
 
@@ -78,7 +81,8 @@ func NewProxy(tb testing.TB) *Proxy {
 	return p
 }
 
-// Env returns the variables, as NAME=value, that make the SDK's default configuration use only the proxy and dummy credentials.
+// Env returns the variables, as NAME=value, that make the SDK's default configuration use only the
+// proxy and dummy credentials.
 func (p *Proxy) Env() []string {
 	return []string{
 		"AWS_ENDPOINT_URL=" + p.URL,
@@ -96,8 +100,8 @@ func (p *Proxy) Env() []string {
 	}
 }
 
-// Inject makes the proxy call choose before each request, or stops the faults if choose is nil. choose is called concurrently,
-// and may block to delay its request.
+// Inject makes the proxy call choose before each request, or stops the faults if choose is nil.
+// choose is called concurrently, and may block to delay its request.
 func (p *Proxy) Inject(choose func(Request) Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -161,7 +165,8 @@ func (p *Proxy) faultFor(r Request) Fault {
 	return choose(r)
 }
 
-// forward sends the requests with no others in between, even if their client is gone. It returns the last reply.
+// forward sends the requests with no others in between, even if their client is gone. It returns
+// the last reply.
 func (p *Proxy) forward(requests ...Request) (last reply) {
 	p.motoMu.Lock()
 	defer p.motoMu.Unlock()

@@ -24,8 +24,8 @@ const PlainTableDefinition = `{
 // Object is a JSON object in DynamoDB's wire format.
 type Object = map[string]any
 
-// CreateTable creates a table for the driver and returns its name. The table is deleted when the test ends. Its TTL is on,
-// although moto never deletes an item.
+// CreateTable creates a table for the driver and returns its name. The table is deleted when the
+// test ends. Its TTL is on, although moto never deletes an item.
 func (p *Proxy) CreateTable(tb testing.TB) string {
 	tb.Helper()
 
@@ -48,7 +48,8 @@ func (p *Proxy) CreateTableFrom(tb testing.TB, definition string) string {
 	return name
 }
 
-// Call sends a request that must succeed, and returns the response. The request is neither faulted nor recorded.
+// Call sends a request that must succeed, and returns the response. The request is neither faulted
+// nor recorded.
 func (p *Proxy) Call(tb testing.TB, operation string, request Object) (response Object) {
 	tb.Helper()
 

@@ -1,4 +1,5 @@
-// Package failing runs a test that's meant to fail in a child process, so that its parent can check what it printed.
+// Package failing runs a test that's meant to fail in a child process, so that its parent can check
+// what it printed.
 package failing
 
 import (
@@ -11,10 +12,11 @@ import (
 
 const childVariable = "IDEM_TEST_FAILING"
 
-// Run returns the output of test, and fails t unless test fails. If subtest isn't empty, it selects the only one of test's subtests
-// that runs, as in "crash_after_claim".
+// Run returns the output of test, and fails t unless test fails. If subtest isn't empty, it selects
+// the only one of test's subtests that runs, as in "crash_after_claim".
 //
-// The child process runs t again from its beginning, so put any expensive setup inside test, and call Run only once in each test.
+// The child process runs t again from its beginning, so put any expensive setup inside test, and
+// call Run only once in each test.
 func Run(t *testing.T, subtest string, test func(*testing.T)) string {
 	t.Helper()
 	if os.Getenv(childVariable) == t.Name() {

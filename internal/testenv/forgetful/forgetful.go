@@ -1,4 +1,5 @@
-// Package forgetful has a payment provider that forgets idempotency keys, for testing late retries in a [testing/synctest] bubble.
+// Package forgetful has a payment provider that forgets idempotency keys, for testing late retries
+// in a [testing/synctest] bubble.
 package forgetful
 
 import (
@@ -13,15 +14,17 @@ const (
 	// KeyLifetime is how long a [Provider] remembers a key.
 	KeyLifetime = 24 * time.Hour
 
-	// LateRetry is a delay after which the provider has forgotten a key, and so has an operation with the default retention.
+	// LateRetry is a delay after which the provider has forgotten a key, and so has an operation
+	// with the default retention.
 	LateRetry = 3 * 24 * time.Hour
 )
 
 // ErrTimeout is what a caller receives when the provider's reply is lost.
 var ErrTimeout = errors.New("the provider did not respond")
 
-// Provider charges once for each key that it remembers. It loses its first reply, so the first caller receives [ErrTimeout]
-// although the card was charged. The zero value is ready for use, and it's safe for concurrent use.
+// Provider charges once for each key that it remembers. It loses its first reply, so the first
+// caller receives [ErrTimeout] although the card was charged. The zero value is ready for use, and
+// it's safe for concurrent use.
 type Provider struct {
 	mu      sync.Mutex
 	charges int

@@ -1,4 +1,5 @@
-// Package kvmem is a backend of package idemkv in memory, which can behave like several kinds of stores.
+// Package kvmem is a backend of package idemkv in memory, which can behave like several kinds of
+// stores.
 package kvmem
 
 import (

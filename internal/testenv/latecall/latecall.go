@@ -1,5 +1,6 @@
-// Package latecall checks that lateness is harmless, both for a call after its rerun window, whichever of its store requests goes wrong,
-// and for a request that reaches the store while the function is running.
+// Package latecall checks that lateness is harmless, both for a call after its rerun window,
+// whichever of its store requests goes wrong, and for a request that reaches the store while the
+// function is running.
 package latecall
 
 import (
@@ -19,8 +20,9 @@ import (
 )
 
 const (
-	// A server's clock can't be moved, so the window and the lease pass in real time. If a slow machine loses a lease or
-	// exceeds a timeout, that's only one more fault, and the same rules apply.
+	// A server's clock can't be moved, so the window and the lease pass in real time. If a slow
+	// machine loses a lease or exceeds a timeout, that's only one more fault, and the same rules
+	// apply.
 	window        = time.Millisecond
 	shortestLease = 200 * time.Millisecond
 
@@ -28,8 +30,9 @@ const (
 	cents     = 2000
 )
 
-// Fault makes the store's nth request from now on go wrong, counting from 1. It may call leave to end the caller's context,
-// as a deadline would. heal ends the fault, and reports whether there was an nth request.
+// Fault makes the store's nth request from now on go wrong, counting from 1. It may call leave to
+// end the caller's context, as a deadline would. heal ends the fault, and reports whether there was
+// an nth request.
 type Fault func(n int, leave func()) (heal func() (struck bool))
 
 // Situation describes a late call, and the history of its key.
@@ -51,14 +54,16 @@ var Situations = []Situation{
 	{Name: "after not run", foundNotRun: true},
 }
 
-// Check makes late calls with new keys, and has the fault strike the first call's first request, the second call's second
-// request, and so on. It then checks that no key runs without a finding, either now or once its record could have expired.
+// Check makes late calls with new keys, and has the fault strike the first call's first request,
+// the second call's second request, and so on. It then checks that no key runs without a finding,
+// either now or once its record could have expired.
 func (s Situation) Check(t *testing.T, store driver.Driver, fault Fault) {
 	t.Helper()
 
 	var charges []*charge
 	for n, struck := 1, true; struck; n++ {
-		// A client prepares a statement when a connection first uses it. Without this call, those requests would shift the count.
+		// A client prepares a statement when a connection first uses it. Without this call, those
+		// requests would shift the count.
 		_ = s.callLate(t.Context(), s.prepare(t, store))
 
 		c := s.prepare(t, store)
@@ -103,8 +108,9 @@ func (s Situation) prepare(t *testing.T, store driver.Driver) *charge {
 	return c
 }
 
-// runOnce returns a charge after its first run. A call can fail before that run if the client is still recovering from the
-// previous fault, or if the store is too slow for the lease. Its claim may have started the window, so each try has a new key.
+// runOnce returns a charge after its first run. A call can fail before that run if the client is
+// still recovering from the previous fault, or if the store is too slow for the lease. Its claim
+// may have started the window, so each try has a new key.
 func (s Situation) runOnce(t *testing.T, store driver.Driver) *charge {
 	t.Helper()
 
@@ -169,8 +175,8 @@ func (c *charge) call(ctx context.Context, amount int, opts ...idem.ExecuteOptio
 
 var errProviderTimedOut = fmt.Errorf("the provider did not respond: %w", context.DeadlineExceeded)
 
-// checkHeld retries the charge until its outcome is unknown. It fails if the function runs too often, or if the record would
-// expire early, after which a retry would run it.
+// checkHeld retries the charge until its outcome is unknown. It fails if the function runs too
+// often, or if the record would expire early, after which a retry would run it.
 func (c *charge) checkHeld(ctx context.Context) error {
 	for retry := time.Tick(shortestLease / 10); ; <-retry {
 		record, found, err := c.op.Inspect(ctx, c.key)

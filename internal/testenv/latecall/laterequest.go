@@ -16,9 +16,11 @@ import (
 )
 
 const (
-	// endlessLease never expires or needs a renewal during a test, so only a late request can free a key.
+	// endlessLease never expires or needs a renewal during a test, so only a late request can free
+	// a key.
 	endlessLease = time.Hour
-	// hangLimit ends the retries of a key that stays blocked, so that the test can report which requests led to that.
+	// hangLimit ends the retries of a key that stays blocked, so that the test can report which
+	// requests led to that.
 	hangLimit = 5 * time.Minute
 )
 
@@ -37,9 +39,10 @@ var Claimants = []Claimant{
 	{Name: "reconciler", guarantee: idem.AtMostOnce, reconciles: true},
 }
 
-// CheckLateRequests holds back each of a call's requests in turn, delivers it once the function or reconciler is running, and
-// checks that a duplicate still can't run. A store sends some requests only to recover from a failure, so it repeats that after
-// losing each earlier request. The store must connect through network.
+// CheckLateRequests holds back each of a call's requests in turn, delivers it once the function or
+// reconciler is running, and checks that a duplicate still can't run. A store sends some requests
+// only to recover from a failure, so it repeats that after losing each earlier request. The store
+// must connect through network.
 func (c Claimant) CheckLateRequests(t *testing.T, store driver.Driver, network *Network, d Delay) {
 	t.Helper()
 
@@ -83,7 +86,8 @@ func (c Claimant) checkLateRequest(t *testing.T, store driver.Driver, network *N
 		duplicate = callUntilAnswered(func() error { return c.call(t.Context(), otherProcess, key, func() { runs++ }) })
 	}
 
-	// If the call fails, its late request must be just as harmless to a retry. That retry may have to wait for a revocation.
+	// If the call fails, its late request must be just as harmless to a retry. That retry may have
+	// to wait for a revocation.
 	err := c.call(t.Context(), op, key, pay)
 	network.spareLaterRequests(i)
 	for began := time.Now(); runs == 0 && (errors.Is(err, idem.ErrStore) || foundKeyRunning(err)) && time.Since(began) < hangLimit; {
@@ -98,7 +102,8 @@ func (c Claimant) checkLateRequest(t *testing.T, store driver.Driver, network *N
 	return held
 }
 
-// foundKeyRunning allows for AtMostOnce, which reports a running key as an unknown outcome that isn't final.
+// foundKeyRunning allows for AtMostOnce, which reports a running key as an unknown outcome that
+// isn't final.
 func foundKeyRunning(err error) bool {
 	var refusal *idem.Error
 	return errors.Is(err, idem.ErrInProgress) || errors.Is(err, idem.ErrOutcomeUnknown) && errors.As(err, &refusal) && !refusal.Final
@@ -155,7 +160,8 @@ func callUntilAnswered(call func() error) error {
 	}
 }
 
-// impatientStore abandons a claim as soon as one of its requests hangs, which spares the test the engine's reply timeout.
+// impatientStore abandons a claim as soon as one of its requests hangs, which spares the test the
+// engine's reply timeout.
 type impatientStore struct {
 	driver.Driver
 

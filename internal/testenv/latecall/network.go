@@ -16,7 +16,8 @@ type Delay struct {
 	neverArrives bool // the connection breaks in the end, while the abandoned attempt still waits for its reply
 }
 
-// BrokenConnection makes the client's request fail immediately, although it's still on its way to the server.
+// BrokenConnection makes the client's request fail immediately, although it's still on its way to
+// the server.
 var BrokenConnection = Delay{Name: "connection breaks and request arrives later"}
 
 // Delays lists every way. Those that hang need a client whose requests don't share a connection.
@@ -26,7 +27,8 @@ var Delays = []Delay{
 	{Name: "request hangs and fails later", hangs: true, neverArrives: true},
 }
 
-// Network forwards connections to a server. Unlike a faults.Proxy, it can hold back one request while later ones overtake it.
+// Network forwards connections to a server. Unlike a faults.Proxy, it can hold back one request
+// while later ones overtake it.
 type Network struct {
 	Addr string // where clients connect
 
@@ -79,7 +81,8 @@ func (n *Network) begin(d Delay, lost, late int) *incident {
 	return n.incident
 }
 
-// spareLaterRequests lets all further requests pass, and reports whether the incident is holding one back.
+// spareLaterRequests lets all further requests pass, and reports whether the incident is holding
+// one back.
 func (n *Network) spareLaterRequests(i *incident) (held bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -128,7 +131,8 @@ func (n *Network) serve(client net.Conn, target string) {
 	}
 }
 
-// forwardReplies signals each reply on replied, and closes that channel when the server's connection ends.
+// forwardReplies signals each reply on replied, and closes that channel when the server's
+// connection ends.
 func forwardReplies(server, client net.Conn, replied chan<- struct{}) {
 	defer close(replied)
 	defer func() { _ = client.Close() }()

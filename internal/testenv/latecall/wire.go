@@ -7,7 +7,8 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 )
 
-// callersPatience is how long a call may retry during an outage. Without a deadline, it could wait a minute for a server.
+// callersPatience is how long a call may retry during an outage. Without a deadline, it could wait
+// a minute for a server.
 const callersPatience = shortestLease / 4
 
 // WireFault is a fault on the network between a client and its server.

@@ -7,12 +7,12 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long goroutines may take to end after the last test. Package goleak alone gives them half a second,
-// but on a busy machine it can take longer to close a connection.
+// patience is how long goroutines may take to end after the last test. Package goleak alone gives
+// them half a second, but on a busy machine it can take longer to close a connection.
 const patience = time.Minute
 
-// VerifyTestMain runs the tests of a package, and then exits. The exit status reports a failure if a test has failed,
-// or if goroutines are left after the last test.
+// VerifyTestMain runs the tests of a package, and then exits. The exit status reports a failure if
+// a test has failed, or if goroutines are left after the last test.
 func VerifyTestMain(m goleak.TestingM, options ...goleak.Option) {
 	goleak.VerifyTestMain(patient{m, options}, options...)
 }

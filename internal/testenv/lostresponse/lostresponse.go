@@ -17,8 +17,8 @@ import (
 // Key is the request's idempotency key.
 const Key = "pay-42"
 
-// Send sends a request whose handler hijacks the connection and then calls work, unless that's nil. The returned
-// function retries the request. If the handler runs again, it responds with 201.
+// Send sends a request whose handler hijacks the connection and then calls work, unless that's nil.
+// The returned function retries the request. If the handler runs again, it responds with 201.
 func Send(t *testing.T, op *idem.Operation, work func(*http.Request)) (retry func() (status int, body string)) {
 	t.Helper()
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())

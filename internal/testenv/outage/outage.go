@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// errRefused is what a client reports while its server is down. Unlike [driver.ErrBusy], it doesn't promise the engine that
-// nothing was written.
+// errRefused is what a client reports while its server is down. Unlike [driver.ErrBusy], it doesn't
+// promise the engine that nothing was written.
 var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 
 // Store is a store whose first claims fail.
@@ -25,7 +25,8 @@ type Store struct {
 	refused map[driver.Token]bool
 }
 
-// Of returns a store that refuses the given number of claims, however often the engine resends them, and then behaves like d.
+// Of returns a store that refuses the given number of claims, however often the engine resends
+// them, and then behaves like d.
 func Of(d driver.Driver, claims int) *Store {
 	return &Store{Driver: d, limit: claims, refused: map[driver.Token]bool{}}
 }
@@ -55,7 +56,8 @@ func (Down) Claim(context.Context, driver.ClaimParams) (driver.ClaimResult, erro
 	return driver.ClaimResult{}, errors.New("idem: dialing sql server: secret host is down")
 }
 
-// Conflicting returns a store that rolls back its first transaction, as after a serialization failure, and then calls meanwhile.
+// Conflicting returns a store that rolls back its first transaction, as after a serialization
+// failure, and then calls meanwhile.
 func Conflicting(d driver.Driver, meanwhile func()) driver.Driver { return &conflicting{d, meanwhile} }
 
 type conflicting struct {

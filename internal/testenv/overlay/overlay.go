@@ -1,8 +1,8 @@
 // Package overlay runs a package's tests with some of its files replaced.
 //
-// go mod tidy downloads whatever the tests of an imported package need, regardless of build tags other than "ignore".
-// A test that needs SQLite therefore usually moves to another package. Examples and tests of unexported code can't
-// move, so they get that import from an overlay.
+// go mod tidy downloads whatever the tests of an imported package need, regardless of build tags
+// other than "ignore". A test that needs SQLite therefore usually moves to another package.
+// Examples and tests of unexported code can't move, so they get that import from an overlay.
 package overlay
 
 import (
@@ -19,8 +19,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// Test runs the tests in dir that match pattern, as if dir contained files, which maps names to contents. It
-// reports each of their results as a subtest of t, and returns the names of the tests that passed.
+// Test runs the tests in dir that match pattern, as if dir contained files, which maps names to
+// contents. It reports each of their results as a subtest of t, and returns the names of the tests
+// that passed.
 func Test(t *testing.T, dir, pattern string, files map[string]string) (passed []string) {
 	t.Helper()
 

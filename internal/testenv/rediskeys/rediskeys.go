@@ -1,4 +1,5 @@
-// Package rediskeys reads a Redis store without its driver. Unlike allstores, it imports no other database's client.
+// Package rediskeys reads a Redis store without its driver. Unlike allstores, it imports no other
+// database's client.
 package rediskeys
 
 import (

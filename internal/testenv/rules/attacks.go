@@ -80,8 +80,8 @@ var attacks = map[string]func(t *testing.T, s Setup){
 				}
 			}
 		}
-		// A tenant cannot find out which keys others have used: a request with another tenant's key runs,
-		// even with a different body.
+		// A tenant cannot find out which keys others have used: a request with another tenant's key
+		// runs, even with a different body.
 		if a := v.Send(Request{Key: "b", Body: "1", Header: http.Header{"Tenant": {"c"}}}); a.Body != strconv.Itoa(len(pairs)+1) {
 			t.Errorf("got %+v, want the response of a new run", a)
 		}

@@ -160,7 +160,8 @@ var departures = map[string]func(t *testing.T, s Setup){
 	},
 }
 
-// wantSecondRun sends a request whose handler ends in the middle of its response, and sends it again.
+// wantSecondRun sends a request whose handler ends in the middle of its response, and sends it
+// again.
 func (s Setup) wantSecondRun(t *testing.T, v *Service, key string, first http.HandlerFunc) {
 	t.Helper()
 	v.Handler = func(w http.ResponseWriter, r *http.Request) {
@@ -186,9 +187,9 @@ func (s Setup) wantAll(t *testing.T, a Answer) {
 	}
 }
 
-// depart sends a request, and repeats it after the client of the first one has left. The client leaves when
-// the handler calls leave, which returns when the server has noticed. depart returns the response to the
-// second request, and how many times the handler has run.
+// depart sends a request, and repeats it after the client of the first one has left. The client
+// leaves when the handler calls leave, which returns when the server has noticed. depart returns
+// the response to the second request, and how many times the handler has run.
 func (s Setup) depart(
 	t *testing.T, handle func(w http.ResponseWriter, r *http.Request, leave func()), opts ...idemhttp.Option,
 ) (retry Answer, runs int64) {

@@ -9,7 +9,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// RefundSaga is a handler whose booking is declined, and whose refund times out twice. It returns both errors.
+// RefundSaga is a handler whose booking is declined, and whose refund times out twice. It returns
+// both errors.
 type RefundSaga struct {
 	Operation *idem.Operation // the decline is registered with it
 
@@ -37,7 +38,8 @@ func (s *RefundSaga) Run(ctx context.Context) error {
 	return errors.Join(bookErr, refundErr)
 }
 
-// Check calls send several times, and fails the test unless the refund is repeated until it succeeds.
+// Check calls send several times, and fails the test unless the refund is repeated until it
+// succeeds.
 func (s *RefundSaga) Check(t *testing.T, send func()) {
 	t.Helper()
 	for range 4 {

@@ -10,8 +10,9 @@ import (
 
 // serveWithShortLease starts a server whose handlers lose their lease after a second.
 //
-// On a busy machine, such a lease can expire before the handler starts, and idem then asks the client to retry.
-// The service's client does, so that a rule sees the response that it's meant to check.
+// On a busy machine, such a lease can expire before the handler starts, and idem then asks the
+// client to retry. The service's client does, so that a rule sees the response that it's meant to
+// check.
 func (s Setup) serveWithShortLease(t *testing.T) *Service {
 	t.Helper()
 	service := s.with(idem.WithMaxLease(time.Second), idem.WithLeaseTTL(time.Second)).Serve(t)
@@ -19,8 +20,9 @@ func (s Setup) serveWithShortLease(t *testing.T) *Service {
 	return service
 }
 
-// retryUnavailable resends a request after a 503, unless that came from the handler's first run, which is meant to
-// lose its lease. It doesn't retry a 409, because that would hide a key that was never released.
+// retryUnavailable resends a request after a 503, unless that came from the handler's first run,
+// which is meant to lose its lease. It doesn't retry a 409, because that would hide a key that was
+// never released.
 type retryUnavailable struct {
 	service *Service
 	next    http.RoundTripper

@@ -1,5 +1,6 @@
-// Package spy has a memory store that counts its requests and can make them fail. It imports no other store, so the tests of
-// packages that every program links can use it without adding clients to users' module files.
+// Package spy has a memory store that counts its requests and can make them fail. It imports no
+// other store, so the tests of packages that every program links can use it without adding clients
+// to users' module files.
 package spy
 
 import (
@@ -14,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// Driver is a memory store that behaves like a server. A process can crash and leave its lease behind, so leases must be renewed.
+// Driver is a memory store that behaves like a server. A process can crash and leave its lease
+// behind, so leases must be renewed.
 type Driver struct {
 	*idemmemory.Store
 
@@ -26,8 +28,8 @@ type Driver struct {
 	Claims, Completions, Releases, Renewals atomic.Int64 // the number of requests so far
 }
 
-// Hook intercepts a request to the store, and can make it fail before or after it takes effect. Calling do sends the request
-// with ctx, so it no longer reaches the store once ctx is done.
+// Hook intercepts a request to the store, and can make it fail before or after it takes effect.
+// Calling do sends the request with ctx, so it no longer reaches the store once ctx is done.
 type Hook func(ctx context.Context, do func() error) error
 
 // ErrCut is the error of [Fails] and [Loses].

@@ -8,12 +8,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// NewPostgres gives the case of tb a clock on PostgreSQL, and returns what to append to the URL of each of its connections. exec
-// runs statements on the server.
+// NewPostgres gives the case of tb a clock on PostgreSQL, and returns what to append to the URL of
+// each of its connections. exec runs statements on the server.
 //
-// The driver converts the server's time to a number with date_part. A schema that precedes pg_catalog in the search path replaces
-// that function, which works with every client and leaves the statements as they are. It costs the server more than
-// [Clock.Rewriting], so only pgx uses it.
+// The driver converts the server's time to a number with date_part. A schema that precedes
+// pg_catalog in the search path replaces that function, which works with every client and leaves
+// the statements as they are. It costs the server more than [Clock.Rewriting], so only pgx uses it.
 func (cs *Clocks) NewPostgres(tb testing.TB, exec func(tb testing.TB, statements string)) (urlParams string) {
 	tb.Helper()
 	schema := testenv.UniqueName() + "_clock"

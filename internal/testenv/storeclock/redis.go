@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// redisPrelude makes a script see a clock that is ahead by its last argument, in milliseconds. The server still expires keys by its
-// own clock, so an absolute expiry time is converted back.
+// redisPrelude makes a script see a clock that is ahead by its last argument, in milliseconds. The
+// server still expires keys by its own clock, so an absolute expiry time is converted back.
 //
 //nolint:dupword // Lua closes each block with "end"
 const redisPrelude = `
@@ -38,7 +38,8 @@ end
 local redis = {call = moved(server.call), pcall = moved(server.pcall)}
 `
 
-// shortenTTL brings the expiry of a key forward by ARGV[1] milliseconds. The server deletes a key whose new TTL isn't positive.
+// shortenTTL brings the expiry of a key forward by ARGV[1] milliseconds. The server deletes a key
+// whose new TTL isn't positive.
 const shortenTTL = `
 local ttl = redis.call('PTTL', KEYS[1])
 if ttl >= 0 then
@@ -46,8 +47,8 @@ if ttl >= 0 then
 end
 return 0`
 
-// Redis gives each key prefix on a Redis server its own clock. It rewrites scripts on their way to the server, so it works with
-// every client. The zero value is ready for use.
+// Redis gives each key prefix on a Redis server its own clock. It rewrites scripts on their way to
+// the server, so it works with every client. The zero value is ready for use.
 type Redis struct {
 	Clocks
 
@@ -65,7 +66,8 @@ type redisStore struct {
 // EvalFunc runs a script once on each of the keys, with one argument.
 type EvalFunc func(tb testing.TB, script string, keys []string, arg string)
 
-// Add gives the case of tb a clock for the keys with the prefix, whose only colon is its last character.
+// Add gives the case of tb a clock for the keys with the prefix, whose only colon is its last
+// character.
 func (r *Redis) Add(tb testing.TB, prefix string, eval EvalFunc) {
 	store := &redisStore{clock: r.New(tb), keys: make(map[string]bool)}
 	store.clock.moved = func(tb testing.TB, by time.Duration) {
@@ -123,8 +125,8 @@ func (r *Redis) rewrite(command []string) []string {
 	return append(command, strconv.FormatInt(ahead.Milliseconds(), 10))
 }
 
-// shaWithPrelude returns the SHA-1 of the rewritten script. For a script that it hasn't seen, it returns one that the server doesn't
-// know, so that the driver sends the text.
+// shaWithPrelude returns the SHA-1 of the rewritten script. For a script that it hasn't seen, it
+// returns one that the server doesn't know, so that the driver sends the text.
 func (r *Redis) shaWithPrelude(original string) string {
 	found, _ := r.rewrittenSHA.Load(original)
 	if rewritten, ok := found.(string); ok {

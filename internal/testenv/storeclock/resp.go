@@ -7,7 +7,8 @@ import (
 	"strconv"
 )
 
-// respConn is a connection to Redis that rewrites each command. Clients write to a connection from one goroutine at a time.
+// respConn is a connection to Redis that rewrites each command. Clients write to a connection from
+// one goroutine at a time.
 type respConn struct {
 	net.Conn
 	rewrite func(command []string) []string
@@ -33,7 +34,8 @@ func (c *respConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// cutCommand parses the first command, which is an array of strings. It returns false if the command is incomplete.
+// cutCommand parses the first command, which is an array of strings. It returns false if the
+// command is incomplete.
 func cutCommand(data []byte) (command []string, rest []byte, ok bool) {
 	count, rest, ok := cutLength(data)
 	if !ok {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Rewriting returns a connector for lib/pq, MySQL, MariaDB, or SQLite whose statements read the clock c. Until the clock moves,
-// they're sent unchanged.
+// Rewriting returns a connector for lib/pq, MySQL, MariaDB, or SQLite whose statements read the
+// clock c. Until the clock moves, they're sent unchanged.
 func (c *Clock) Rewriting(d driver.Driver, dsn string) driver.Connector {
 	return rewritingConnector{driver: d, dsn: dsn, clock: c}
 }
@@ -65,7 +65,8 @@ func (r rewritingConnector) connect(ctx context.Context) (driver.Conn, error) {
 	return connector.Connect(ctx)
 }
 
-// fullConn has the optional methods that all three clients implement, so that the wrapper hides none of them.
+// fullConn has the optional methods that all three clients implement, so that the wrapper hides
+// none of them.
 type fullConn interface {
 	driver.Conn
 	driver.ConnBeginTx

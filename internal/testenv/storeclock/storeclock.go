@@ -1,5 +1,6 @@
-// Package storeclock moves the clock that one store sees on a shared server, for conformance.Harness.Advance. A server's own
-// clock can't be set, so each kind of server has a way to add an offset to what the driver reads. The drivers don't know about it.
+// Package storeclock moves the clock that one store sees on a shared server, for
+// conformance.Harness.Advance. A server's own clock can't be set, so each kind of server has a way
+// to add an offset to what the driver reads. The drivers don't know about it.
 package storeclock
 
 import (
@@ -9,8 +10,8 @@ import (
 	"time"
 )
 
-// longestSleep is the limit up to which a clock waits in real time. The cases with such short durations check when the server
-// reads its clock, which an offset would hide.
+// longestSleep is the limit up to which a clock waits in real time. The cases with such short
+// durations check when the server reads its clock, which an offset would hide.
 const longestSleep = 5 * time.Second
 
 // Clock is the clock of one store. It's safe for concurrent use.

@@ -57,8 +57,8 @@ func (m *manualDeadline) Err() error {
 	}
 }
 
-// AfterFunc is called by package context for each derived context. Without it, those would end in another
-// goroutine, some time after expire returns.
+// AfterFunc is called by package context for each derived context. Without it, those would end in
+// another goroutine, some time after expire returns.
 func (m *manualDeadline) AfterFunc(endChild func()) (stop func() bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

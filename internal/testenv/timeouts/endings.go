@@ -9,8 +9,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// ErrDeclined is a permanent error that only the application's error handler knows. That handler must
-// respond to it with 402.
+// ErrDeclined is a permanent error that only the application's error handler knows. That handler
+// must respond to it with 402.
 var ErrDeclined = errors.New("card declined")
 
 // Ending is one way in which a handler can finish.

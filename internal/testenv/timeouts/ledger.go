@@ -7,8 +7,8 @@ import (
 	"github.com/idem-go/idem/internal/enlist"
 )
 
-// ledger stands in for the database of a handler that commits its own transaction. It has one key, and
-// counts that key's payments.
+// ledger stands in for the database of a handler that commits its own transaction. It has one key,
+// and counts that key's payments.
 type ledger struct {
 	mu            sync.Mutex
 	hasCommitMark bool

@@ -49,11 +49,12 @@ type Payment struct {
 	mayEnd   chan struct{} // closed when a late first run may continue
 }
 
-// Limit returns a context whose deadline passes when the handler is late, so that no test waits for a clock.
+// Limit returns a context whose deadline passes when the handler is late, so that no test waits for
+// a clock.
 func (p *Payment) Limit(ctx context.Context) context.Context { return p.limits.add(ctx) }
 
-// Handle does the handler's work, and returns the error for it to return. write receives status 0 if the
-// handler sets none. newError creates the router's own error.
+// Handle does the handler's work, and returns the error for it to return. write receives status 0
+// if the handler sets none. newError creates the router's own error.
 func (p *Payment) Handle(write func(status int, body string), newError func(status int) error) error {
 	s := p.scenario
 	isFirst := p.runs.Add(1) == 1

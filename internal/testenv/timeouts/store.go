@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/traits"
 )
 
-// store is the memory store with transactions that hold only the record. That's enough to see whether a
-// transport commits or rolls back.
+// store is the memory store with transactions that hold only the record. That's enough to see
+// whether a transport commits or rolls back.
 type store struct {
 	*idemmemory.Store
 	traits.Holder

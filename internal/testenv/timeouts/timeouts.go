@@ -1,7 +1,9 @@
-// Package timeouts checks what a retry receives when a router's timeout middleware runs next to idem's. It
-// tries both orders under every guarantee, with each way that a handler can end before and after the timeout.
+// Package timeouts checks what a retry receives when a router's timeout middleware runs next to
+// idem's. It tries both orders under every guarantee, with each way that a handler can end before
+// and after the timeout.
 //
-// It imports no router and no database, so that an adapter can run it with its oldest library version.
+// It imports no router and no database, so that an adapter can run it with its oldest library
+// version.
 package timeouts
 
 import (
@@ -15,18 +17,19 @@ import (
 
 // Router describes a router and its timeout middleware.
 type Router struct {
-	// Serve starts a server on loopback whose route [Path] calls p.Handle, and returns its URL. The timeout
-	// middleware must wait longer than any test, and receive the context from p.Limit.
+	// Serve starts a server on loopback whose route [Path] calls p.Handle, and returns its URL. The
+	// timeout middleware must wait longer than any test, and receive the context from p.Limit.
 	Serve func(t *testing.T, p *Payment) (url string)
 
 	// Waits is true if the timeout middleware responds only once the handler has returned.
 	Waits bool
 	// OnlyOutside is true if the manual forbids the timeout middleware inside idem's.
 	OnlyOutside bool
-	// Loses reports whether the adapter can't tell what the handler sent after an outer timeout. The retry
-	// must then be refused. If Loses is nil, nothing may be lost.
+	// Loses reports whether the adapter can't tell what the handler sent after an outer timeout.
+	// The retry must then be refused. If Loses is nil, nothing may be lost.
 	Loses func(Ending) bool
-	// Skips lists the endings that the router can't express, or that its adapter documents as unsafe.
+	// Skips lists the endings that the router can't express, or that its adapter documents as
+	// unsafe.
 	Skips func(Ending) bool
 }
 
@@ -50,8 +53,8 @@ func (r Router) Run(t *testing.T) {
 	r.RunWithOwnTransaction(t)
 }
 
-// RunWithTwoTimeouts checks that the handler doesn't run twice at once if Serve adds another timeout inside
-// idem's middleware, and both give up.
+// RunWithTwoTimeouts checks that the handler doesn't run twice at once if Serve adds another
+// timeout inside idem's middleware, and both give up.
 func (r Router) RunWithTwoTimeouts(t *testing.T) {
 	t.Helper()
 	for _, guarantee := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {

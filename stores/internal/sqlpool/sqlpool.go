@@ -14,11 +14,12 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
-// One in secondPoolDivisor connections is kept for [idemsql.WithSecondPool], so that busy functions cannot delay renewals.
+// One in secondPoolDivisor connections is kept for [idemsql.WithSecondPool], so that busy functions
+// cannot delay renewals.
 const secondPoolDivisor = 8
 
-// Connections are replaced once they reach either of these limits, so that the pools pick up changes in DNS or
-// behind a proxy. A connection is never closed while it's in use.
+// Connections are replaced once they reach either of these limits, so that the pools pick up
+// changes in DNS or behind a proxy. A connection is never closed while it's in use.
 const (
 	maxIdleTime = time.Minute
 	maxLifetime = 5 * time.Minute
@@ -39,8 +40,8 @@ type Source struct {
 // GreetWait is the usual timeout for [Source.Greet].
 const GreetWait = 10 * time.Second
 
-// Greet pings the server, and returns an error unless it responds within wait. A server that speaks another protocol may
-// never respond.
+// Greet pings the server, and returns an error unless it responds within wait. A server that speaks
+// another protocol may never respond.
 func (s Source) Greet(ctx context.Context, wait time.Duration) error {
 	db, err := s.NewPool()
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"strings"
 )
 
-// Parse extracts a URL's TLS settings, and returns the URL without those parameters. Parameters listed in
-// forClient stay in the URL, because the store's client understands them. Errors never include a parameter's
-// value.
+// Parse extracts a URL's TLS settings, and returns the URL without those parameters. Parameters
+// listed in forClient stay in the URL, because the store's client understands them. Errors never
+// include a parameter's value.
 func Parse(address string, forClient ...string) (s Settings, rest string, err error) {
 	base, query, hasQuery := strings.Cut(address, "?")
 	if !hasQuery {
@@ -46,8 +46,8 @@ func Parse(address string, forClient ...string) (s Settings, rest string, err er
 
 const tlsParameterAdvice = "set sslmode to verify-full, verify-ca, require, or disable, and specify files with sslrootcert, sslcert, and sslkey"
 
-// tlsParameterPattern matches parameter names that look related to TLS and therefore must not be ignored. A dotted
-// name is an application setting, unless it starts with "ssl." or "tls.".
+// tlsParameterPattern matches parameter names that look related to TLS and therefore must not be
+// ignored. A dotted name is an application setting, unless it starts with "ssl." or "tls.".
 var tlsParameterPattern = regexp.MustCompile(`(?i)^[^.]*(ssl|tls|certs?($|[_-]|file|path)|certificate|insecure|truststore|keystore)[^.]*$|` +
 	`^(ssl|tls)\.|^(ca|ca[_-]?(file|path)|sni|encrypt|secure|verify)$`)
 
@@ -58,8 +58,8 @@ func unescape(text string) string {
 	return text
 }
 
-// foldCaseAndSeparators lowercases a name or value and strips its separators, so that ssl-mode, ssl_mode, and
-// sslMode are equal.
+// foldCaseAndSeparators lowercases a name or value and strips its separators, so that ssl-mode,
+// ssl_mode, and sslMode are equal.
 func foldCaseAndSeparators(word string) string {
 	return strings.ToLower(separatorRemover.Replace(word))
 }
@@ -69,8 +69,8 @@ var separatorRemover = strings.NewReplacer("-", "", "_", "")
 // parameterParser applies a parameter's value to s, and reports whether it understood the value.
 type parameterParser func(s *Settings, value string) bool
 
-// parsersByName covers the spellings used by libpq, MySQL's clients, JDBC, Prisma, Node.js, redis-py, the Go
-// clients, and MongoDB.
+// parsersByName covers the spellings used by libpq, MySQL's clients, JDBC, Prisma, Node.js,
+// redis-py, the Go clients, and MongoDB.
 var parsersByName = expandAliases(map[string]parameterParser{
 	"ssl tls usessl usetls": parseSSLParameter,
 	"sslmode tlsmode":       parseSSLMode,
@@ -102,8 +102,8 @@ func expandAliases(lists map[string]parameterParser) map[string]parameterParser 
 	return all
 }
 
-// partialSettings is one parameter's contribution to [Settings]. Requiring a certificate check implies TLS, but
-// skipping the check doesn't.
+// partialSettings is one parameter's contribution to [Settings]. Requiring a certificate check
+// implies TLS, but skipping the check doesn't.
 type partialSettings struct {
 	use               Use
 	check             Check

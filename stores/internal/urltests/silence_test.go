@@ -36,7 +36,8 @@ func urlOf(t *testing.T, name testenv.Name) url.URL {
 	return *u
 }
 
-// patientHandshake keeps a short Timeout from limiting handshakes, which a loaded machine may need longer for.
+// patientHandshake keeps a short Timeout from limiting handshakes, which a loaded machine may need
+// longer for.
 var patientHandshake = map[testenv.Name]string{testenv.Postgres: "&connect_timeout=20", testenv.MySQL: "&timeout=17s", testenv.MariaDB: "&timeout=17s"}
 
 // behindProxy returns the address of a new store, whose messages a proxy can read.

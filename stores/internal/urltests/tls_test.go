@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/stores"
 )
 
-// spellings lists what must open, and what must be refused, by a server that insists on TLS and on a client certificate.
-// The server's certificate is for localhost, and of a private CA.
+// spellings lists what must open, and what must be refused, by a server that insists on TLS and on
+// a client certificate. The server's certificate is for localhost, and of a private CA.
 var spellings = []struct {
 	host, parameters string
 	opens            bool
@@ -114,8 +114,8 @@ func redisTLS(dir string) string {
 	return strings.ReplaceAll("port 0\ntls-port PORT\ntls-cert-file DIR/server.crt\ntls-key-file DIR/server.key\ntls-ca-cert-file DIR/ca.crt\n", "DIR", dir)
 }
 
-// serverWithTLS returns the URL and the port of a server for [spellings]. The shared SQL servers have no such
-// certificates, so a relay in front of them ends TLS.
+// serverWithTLS returns the URL and the port of a server for [spellings]. The shared SQL servers
+// have no such certificates, so a relay in front of them ends TLS.
 func serverWithTLS(t *testing.T, name testenv.Name, dir string) (u url.URL, port string) {
 	t.Helper()
 	if name == testenv.Redis {

@@ -9,8 +9,9 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// DefaultStopLimit is how long handlers may keep running after their consumer is stopped. Kubernetes and
-// Watermill wait 30 seconds, so this leaves 10 to store the outcomes and tell the broker.
+// DefaultStopLimit is how long handlers may keep running after their consumer is stopped.
+// Kubernetes and Watermill wait 30 seconds, so this leaves 10 to store the outcomes and tell the
+// broker.
 const DefaultStopLimit = 20 * time.Second
 
 type (
@@ -24,8 +25,8 @@ func WithStopLimit(ctx context.Context, d time.Duration) context.Context {
 	return context.WithValue(ctx, stopGracePeriodKey{}, d)
 }
 
-// Finishing returns a context that gives running handlers time to finish when their consumer stops. It has
-// the values of stop, but stays alive until the stop limit elapses after stop is done.
+// Finishing returns a context that gives running handlers time to finish when their consumer stops.
+// It has the values of stop, but stays alive until the stop limit elapses after stop is done.
 func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 	limit, ok := stop.Value(stopGracePeriodKey{}).(time.Duration)
 	if !ok {
@@ -45,7 +46,8 @@ func Finishing(stop context.Context) (context.Context, context.CancelFunc) {
 }
 
 // FinishingMessage gives a single message's handler time to finish after stop is canceled. Unlike
-// [Finishing], it keeps stop's deadline, because a deadline on one message is the handler's timeout.
+// [Finishing], it keeps stop's deadline, because a deadline on one message is the handler's
+// timeout.
 func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc) {
 	ctx, end := Finishing(stop)
 	deadline, limited := stop.Deadline()
@@ -59,8 +61,8 @@ func FinishingMessage(stop context.Context) (context.Context, context.CancelFunc
 	}
 }
 
-// FinishingIfAsked makes idemqueue.StopWithin work for callers that don't use an adapter. It returns ctx
-// unchanged if no stop limit was set or an adapter already applied it.
+// FinishingIfAsked makes idemqueue.StopWithin work for callers that don't use an adapter. It
+// returns ctx unchanged if no stop limit was set or an adapter already applied it.
 func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Value(stopGracePeriodKey{}) == nil || ctx.Value(consumerContextKey{}) != nil {
 		return ctx, func() {}
@@ -68,8 +70,9 @@ func FinishingIfAsked(ctx context.Context) (context.Context, context.CancelFunc)
 	return FinishingMessage(ctx)
 }
 
-// UntilStop returns a context that's canceled as soon as the consumer stops, unless [Begin] was called
-// first. This way, stopping ends any wait for the store or a key, but doesn't interrupt a running handler.
+// UntilStop returns a context that's canceled as soon as the consumer stops, unless [Begin] was
+// called first. This way, stopping ends any wait for the store or a key, but doesn't interrupt a
+// running handler.
 func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	stop, ok := ctx.Value(consumerContextKey{}).(context.Context)
 	if !ok {
@@ -79,14 +82,15 @@ func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	limit := Limit{stopTimer: sync.OnceValue(context.AfterFunc(stop, cancel)), cancel: cancel}
 	if stop.Err() != nil {
-		// AfterFunc cancels asynchronously, which could be too late to prevent a request to the store.
+		// AfterFunc cancels asynchronously, which could be too late to prevent a request to the
+		// store.
 		cancel()
 	}
 	return context.WithValue(ctx, handlerStartLimitKey{}, limit), func() { limit.End() }
 }
 
-// Begin marks the start of a handler, so that the context from [UntilStop] is no longer canceled by a stop.
-// If the consumer already stopped, it returns an error, and the handler must not be called.
+// Begin marks the start of a handler, so that the context from [UntilStop] is no longer canceled by
+// a stop. If the consumer already stopped, it returns an error, and the handler must not be called.
 func Begin(ctx context.Context) error {
 	if limit, ok := ctx.Value(handlerStartLimitKey{}).(Limit); ok {
 		return limit.Begin(ctx)

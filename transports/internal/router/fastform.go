@@ -11,15 +11,16 @@ import (
 )
 
 // deterministicBody returns a body that's the same each time a request is sent, so that a retry's
-// fingerprint matches. fasthttp parses most uploads before any handler runs and keeps their fields in maps,
-// from which its Body method rebuilds the form in random order.
+// fingerprint matches. fasthttp parses most uploads before any handler runs and keeps their fields
+// in maps, from which its Body method rebuilds the form in random order.
 func deterministicBody(request fasthttpRequest, contentType string) []byte {
 	body := request.Body()
 	kind, params, err := mime.ParseMediaType(contentType)
 	if err != nil || kind != "multipart/form-data" || len(body) == 0 {
 		return body
 	}
-	// If both calls return the same memory, the body wasn't rebuilt, and these are the client's own bytes.
+	// If both calls return the same memory, the body wasn't rebuilt, and these are the client's own
+	// bytes.
 	if again := request.Body(); len(again) > 0 && &again[0] == &body[0] {
 		return body
 	}
@@ -32,8 +33,8 @@ func deterministicBody(request fasthttpRequest, contentType string) []byte {
 	return sorted
 }
 
-// sortParts re-encodes a multipart form with its parts sorted by name. Parts with the same name keep their
-// order.
+// sortParts re-encodes a multipart form with its parts sorted by name. Parts with the same name
+// keep their order.
 func sortParts(body []byte, boundary string) ([]byte, error) {
 	parts, err := readParts(body, boundary)
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// timeoutRequestBody fails a read if the client sends nothing for readTimeout. The deadline is renewed on
-// each read, so a slow upload succeeds as long as it makes progress.
+// timeoutRequestBody fails a read if the client sends nothing for readTimeout. The deadline is
+// renewed on each read, so a slow upload succeeds as long as it makes progress.
 type timeoutRequestBody struct {
 	io.ReadCloser
 
@@ -21,16 +21,16 @@ type timeoutRequestBody struct {
 
 func newTimeoutRequestBody(w http.ResponseWriter, body io.ReadCloser, limit time.Duration, c *requestState) *timeoutRequestBody {
 	u := &timeoutRequestBody{ReadCloser: body, conn: http.NewResponseController(w), readTimeout: limit, state: c}
-	// Set a deadline before the first Read, because net/http drains the body before responding, even if the
-	// request is refused unread.
+	// Set a deadline before the first Read, because net/http drains the body before responding,
+	// even if the request is refused unread.
 	u.setDeadline(time.Now().Add(limit))
 	return u
 }
 
 // Read implements [io.Reader].
 func (u *timeoutRequestBody) Read(p []byte) (int, error) {
-	// Once the body ends, net/http reads only to detect a disconnect, and a deadline would cancel the
-	// request.
+	// Once the body ends, net/http reads only to detect a disconnect, and a deadline would cancel
+	// the request.
 	if u.readEnded {
 		return u.ReadCloser.Read(p)
 	}
@@ -50,15 +50,15 @@ func (u *timeoutRequestBody) setDeadline(t time.Time) {
 	_ = u.conn.SetReadDeadline(t) // fails only if the connection is closed
 }
 
-// uploadHasStalled reports whether reading r's body timed out, which is the client's fault rather than the
-// service's.
+// uploadHasStalled reports whether reading r's body timed out, which is the client's fault rather
+// than the service's.
 func uploadHasStalled(r *http.Request) bool {
 	c := requestStateFrom(r.Context())
 	return c != nil && c.uploadStalled.Load()
 }
 
-// timeoutResponseWriter fails any write that takes longer than writeTimeout. Otherwise, a client that stops
-// reading would block the handler and keep its key claimed.
+// timeoutResponseWriter fails any write that takes longer than writeTimeout. Otherwise, a client
+// that stops reading would block the handler and keep its key claimed.
 type timeoutResponseWriter struct {
 	http.ResponseWriter
 

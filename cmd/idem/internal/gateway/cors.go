@@ -17,15 +17,16 @@ const (
 	exposeHeadersHeader    = "Access-Control-Expose-Headers"
 	requestHeadersHeader   = "Access-Control-Request-Headers"
 
-	// exposedHeaderNames are the headers that a browser script must be able to read to retry correctly.
+	// exposedHeaderNames are the headers that a browser script must be able to read to retry
+	// correctly.
 	exposedHeaderNames = idemhttp.DefaultKeyHeader + ", " + idemhttp.DefaultReplayed + ", Retry-After"
 
 	maxCORSGrants = 10000
 )
 
-// cors lets browsers read the replays and errors that the gateway sends without asking the service. The
-// service still decides which origins are allowed, and cors remembers its answers. A nil *cors changes no
-// headers.
+// cors lets browsers read the replays and errors that the gateway sends without asking the service.
+// The service still decides which origins are allowed, and cors remembers its answers. A nil *cors
+// changes no headers.
 type cors struct {
 	mu     sync.Mutex
 	grants map[[sha256.Size]byte]corsGrant // by origin, host, and path
@@ -56,8 +57,8 @@ func (g corsGrant) write(response http.Header, origin string) {
 	}
 }
 
-// rewritePreflight removes Idempotency-Key from the headers that a preflight request asks about. The
-// gateway allows that header itself, so the service doesn't need to know about it.
+// rewritePreflight removes Idempotency-Key from the headers that a preflight request asks about.
+// The gateway allows that header itself, so the service doesn't need to know about it.
 func (c *cors) rewritePreflight(out *http.Request) {
 	if c == nil || out.Method != http.MethodOptions {
 		return
@@ -70,8 +71,8 @@ func (c *cors) rewritePreflight(out *http.Request) {
 	}
 }
 
-// extendResponse remembers what the service's response allows, and adds idem's headers to its allowed or
-// exposed list.
+// extendResponse remembers what the service's response allows, and adds idem's headers to its
+// allowed or exposed list.
 func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || r.Method != http.MethodOptions && !isProtectedMethod(r.Method) {
@@ -91,7 +92,8 @@ func (c *cors) extendResponse(res *http.Response, r *http.Request) {
 	}
 }
 
-// adaptReplay fixes the CORS headers of a stored response that was first sent to a different origin.
+// adaptReplay fixes the CORS headers of a stored response that was first sent to a different
+// origin.
 func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" || parseCORSGrant(response, origin).allowsOrigin {
@@ -101,8 +103,8 @@ func (c *cors) adaptReplay(response http.Header, r *http.Request) {
 	g.write(response, origin)
 }
 
-// addProblemHeaders adds CORS headers to the gateway's own error responses. These contain none of the
-// service's data, so it's safe to assume a grant that this instance didn't see.
+// addProblemHeaders adds CORS headers to the gateway's own error responses. These contain none of
+// the service's data, so it's safe to assume a grant that this instance didn't see.
 func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	origin := r.Header.Get("Origin")
 	if c == nil || origin == "" {
@@ -110,8 +112,8 @@ func (c *cors) addProblemHeaders(response http.Header, r *http.Request) {
 	}
 
 	g, known := c.loadGrant(r)
-	// A browser sends such a request only after the service accepted its preflight, which may have gone
-	// through another gateway instance.
+	// A browser sends such a request only after the service accepted its preflight, which may have
+	// gone through another gateway instance.
 	preflighted := r.Header.Get(idemhttp.DefaultKeyHeader) != "" || strings.HasPrefix(r.Header.Get("Content-Type"), "application/json")
 	if !known && preflighted {
 		g = corsGrant{allowsOrigin: true, allowsCredentials: true}
@@ -137,8 +139,8 @@ func (c *cors) loadGrant(r *http.Request) (g corsGrant, known bool) {
 	return g, known
 }
 
-// grantKey returns r's key in cors.grants. It uses RequestURI, which stays the same in the proxy's outgoing
-// copy of the request.
+// grantKey returns r's key in cors.grants. It uses RequestURI, which stays the same in the proxy's
+// outgoing copy of the request.
 func grantKey(r *http.Request) [sha256.Size]byte {
 	path, _, _ := strings.Cut(r.RequestURI, "?")
 	return sha256.Sum256([]byte(r.Header.Get("Origin") + "\n" + r.Host + "\n" + path))

@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// forwardingHeaders tell the service where a request came from. Any client can forge them, so they're
-// passed on only from trusted proxies.
+// forwardingHeaders tell the service where a request came from. Any client can forge them, so
+// they're passed on only from trusted proxies.
 var forwardingHeaders = []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto"}
 
 type trustedProxies struct {
@@ -36,8 +36,9 @@ func newTrustedProxies(networks []string, logger *slog.Logger) (*trustedProxies,
 	return t, nil
 }
 
-// setForwardingHeaders tells the service who the client is. It keeps the incoming headers only if they came
-// from a trusted proxy, and warns once otherwise, in case a load balancer is missing from the list.
+// setForwardingHeaders tells the service who the client is. It keeps the incoming headers only if
+// they came from a trusted proxy, and warns once otherwise, in case a load balancer is missing from
+// the list.
 func (t *trustedProxies) setForwardingHeaders(p *httputil.ProxyRequest) {
 	p.SetXForwarded()
 	for _, name := range forwardingHeaders {

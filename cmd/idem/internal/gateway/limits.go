@@ -10,9 +10,9 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// The YAML library can need several hundred times as much memory as its input, and far more if that input is
-// deeply nested. These limits are checked before it parses anything, so that passing the wrong file results in
-// an error instead of a process that runs out of memory.
+// The YAML library can need several hundred times as much memory as its input, and far more if that
+// input is deeply nested. These limits are checked before it parses anything, so that passing the
+// wrong file results in an error instead of a process that runs out of memory.
 const (
 	maxSettingsSize      = 4 << 20 // bytes, without comments and blank lines
 	maxSizeWithoutRoutes = 1 << 20 // only routes can make a real configuration large
@@ -39,7 +39,8 @@ func checkLimits(settings []byte) error {
 	return nil
 }
 
-// countSeparators approximates the number of values, on which the library's memory depends more than on their size.
+// countSeparators approximates the number of values, on which the library's memory depends more
+// than on their size.
 func countSeparators(settings []byte) (count int) {
 	for _, separator := range []string{"\n", ",", "[", "{", "- ", ": "} {
 		count += bytes.Count(settings, []byte(separator))
@@ -47,7 +48,8 @@ func countSeparators(settings []byte) (count int) {
 	return count
 }
 
-// findExcessiveNesting returns the first line on which more than maxNesting lists and mappings are open.
+// findExcessiveNesting returns the first line on which more than maxNesting lists and mappings are
+// open.
 func findExcessiveNesting(tokens token.Tokens) (line int, found bool) {
 	openBrackets := 0
 	var blockColumns []int // where each open list or mapping without brackets begins, from left to right
@@ -73,7 +75,8 @@ func findExcessiveNesting(tokens token.Tokens) (line int, found bool) {
 	return 0, false
 }
 
-// entryColumn returns where the entry with the indicator "-", "?", or ":" begins. A colon follows its key.
+// entryColumn returns where the entry with the indicator "-", "?", or ":" begins. A colon follows
+// its key.
 func entryColumn(indicator *token.Token) int {
 	if indicator.Type == token.MappingValueType && indicator.Prev != nil {
 		return indicator.Prev.Position.Column

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/idemotel"
 )
 
-// newMetrics returns a gateway's telemetry and the handler that serves it to Prometheus. It uses its own
-// registry, so gateways in one process don't share metrics.
+// newMetrics returns a gateway's telemetry and the handler that serves it to Prometheus. It uses
+// its own registry, so gateways in one process don't share metrics.
 func newMetrics() (*idemotel.Telemetry, http.Handler, error) {
 	registry := prometheus.NewRegistry()
 	reader, err := exporter.New(exporter.WithRegisterer(registry), exporter.WithoutScopeInfo(), exporter.WithoutTargetInfo())
@@ -24,14 +24,15 @@ func newMetrics() (*idemotel.Telemetry, http.Handler, error) {
 	return telemetry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}), err
 }
 
-// countUnknown periodically counts the store's unknown outcomes for /metrics, until stop is called. It does
-// nothing if interval is 0 or no route is protected.
+// countUnknown periodically counts the store's unknown outcomes for /metrics, until stop is called.
+// It does nothing if interval is 0 or no route is protected.
 func (g *Gateway) countUnknown(interval time.Duration) (stop func(), err error) {
 	if interval == 0 || len(g.ops) == 0 {
 		return func() {}, nil
 	}
 
-	// All routes store their records under the same name, so any of their operations lists them all.
+	// All routes store their records under the same name, so any of their operations lists them
+	// all.
 	gauges, err := g.telemetry.ObserveUnknown(g.ops[0].Operation, interval)
 	if err != nil {
 		return nil, err

@@ -229,7 +229,8 @@ func TestBodyThatSendsNothingIsEnded(t *testing.T) {
 	}
 }
 
-// deadlines is the writer of a client without a network. It notes the read deadline, which is never reached.
+// deadlines is the writer of a client without a network. It notes the read deadline, which is never
+// reached.
 type deadlines struct {
 	http.ResponseWriter
 

@@ -8,9 +8,10 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// timeoutStore limits how long a client waits for each Claim, Complete, and Release. If the store is too
-// slow, it cancels the request's context, so the engine returns and finishes its work in the background. A
-// deadline on that context wouldn't do, because it would also count the time spent in the service.
+// timeoutStore limits how long a client waits for each Claim, Complete, and Release. If the store
+// is too slow, it cancels the request's context, so the engine returns and finishes its work in the
+// background. A deadline on that context wouldn't do, because it would also count the time spent in
+// the service.
 type timeoutStore struct {
 	driver.Driver
 

@@ -11,8 +11,9 @@ import (
 
 var errDraining = errors.New("the gateway is shutting down")
 
-// streamCloser ends a GET request's stream of server-sent events when the gateway starts shutting down.
-// Waiting for one would be pointless, because it never ends, has no key, and is reopened by its client.
+// streamCloser ends a GET request's stream of server-sent events when the gateway starts shutting
+// down. Waiting for one would be pointless, because it never ends, has no key, and is reopened by
+// its client.
 type streamCloser struct {
 	draining    context.Context //nolint:containedctx // see [Gateway]
 	closeStream func()
@@ -27,8 +28,8 @@ func streamCloserFrom(ctx context.Context) *streamCloser {
 	return s
 }
 
-// finalWriteTimeout is how long a client has to read what's left of an event stream that was closed for
-// shutdown.
+// finalWriteTimeout is how long a client has to read what's left of an event stream that was closed
+// for shutdown.
 const finalWriteTimeout = time.Second
 
 // endStreamsOnDrain wraps proxy so that open event streams don't hold up a shutdown.
@@ -44,16 +45,16 @@ func (g *Gateway) endStreamsOnDrain(proxy http.Handler) http.Handler {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(finalWriteTimeout)) // fails only if the connection is closed
 			cancel(errDraining)
 		}}
-		// Go by the Accept header until the response arrives, because some services send no headers until
-		// the first event.
+		// Go by the Accept header until the response arrives, because some services send no headers
+		// until the first event.
 		s.setCloseOnDrain(isEventStream(r.Header.Get("Accept")))
 		defer s.setCloseOnDrain(false)
 		proxy.ServeHTTP(w, r.WithContext(context.WithValue(ctx, streamCloserKey{}, s)))
 	})
 }
 
-// handleResponse settles whether the request is an event stream, now that the service responded. Any other
-// response is allowed to finish during a shutdown. s may be nil.
+// handleResponse settles whether the request is an event stream, now that the service responded.
+// Any other response is allowed to finish during a shutdown. s may be nil.
 func (s *streamCloser) handleResponse(res *http.Response) {
 	if s == nil {
 		return
@@ -80,8 +81,8 @@ func isEventStream(mediaType string) bool {
 	return kind == "text/event-stream"
 }
 
-// eventStreamBody turns the error from a shutdown into io.EOF, so that the client sees the stream end
-// normally.
+// eventStreamBody turns the error from a shutdown into io.EOF, so that the client sees the stream
+// end normally.
 type eventStreamBody struct {
 	io.ReadCloser
 

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// upstreamError explains why the gateway got no response from the service behind it, such as a timeout or a
-// failed connection.
+// upstreamError explains why the gateway got no response from the service behind it, such as a
+// timeout or a failed connection.
 type upstreamError struct{ kind, text string }
 
 func (e *upstreamError) Error() string { return e.text }
@@ -22,15 +22,19 @@ func (e *upstreamError) Error() string { return e.text }
 func (e *upstreamError) ErrorType() string { return e.kind }
 
 var (
-	// errUpstreamTimeout means that the request was canceled because the service was silent for too long.
+	// errUpstreamTimeout means that the request was canceled because the service was silent for too
+	// long.
 	errUpstreamTimeout = &upstreamError{"upstream_timeout", "timed out waiting for the upstream"}
-	// errUpstreamUnreachable means that the request was never sent, because the connection or its TLS handshake failed.
+	// errUpstreamUnreachable means that the request was never sent, because the connection or its
+	// TLS handshake failed.
 	errUpstreamUnreachable = &upstreamError{"upstream_unreached", "upstream unreachable"}
-	// errUpstreamConnBroken means that the connection failed after the service may have read the request.
+	// errUpstreamConnBroken means that the connection failed after the service may have read the
+	// request.
 	errUpstreamConnBroken = &upstreamError{"upstream_broken", "upstream connection ended without a valid response"}
 )
 
-// causedError pairs an [upstreamError] with the transport error behind it, so that errors.Is matches both.
+// causedError pairs an [upstreamError] with the transport error behind it, so that errors.Is
+// matches both.
 type causedError struct {
 	*upstreamError
 
@@ -41,8 +45,8 @@ func (e *causedError) Error() string { return e.text + ": " + e.cause.Error() }
 
 func (e *causedError) Unwrap() []error { return []error{e.upstreamError, e.cause} }
 
-// idleTimeoutTransport cancels a request if the service goes idleTimeout without reading more of the
-// request or sending more of the response. Time spent connecting doesn't count.
+// idleTimeoutTransport cancels a request if the service goes idleTimeout without reading more of
+// the request or sending more of the response. Time spent connecting doesn't count.
 type idleTimeoutTransport struct {
 	http.RoundTripper
 
@@ -72,8 +76,8 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 		return nil, errUpstreamTimeout
 	case err != nil:
 		cancel(nil)
-		// A dial can fail even after GotConn, when the transport replaces an idle connection that it
-		// couldn't write to.
+		// A dial can fail even after GotConn, when the transport replaces an idle connection that
+		// it couldn't write to.
 		if op, ok := errors.AsType[*net.OpError](err); !connected.Load() || ok && op.Op == "dial" {
 			return nil, &causedError{errUpstreamUnreachable, err}
 		}
@@ -85,8 +89,8 @@ func (t *idleTimeoutTransport) RoundTrip(r *http.Request) (*http.Response, error
 	return res, nil
 }
 
-// timerResettingBody restarts the idle timer each time part of the request body is sent, so that a long
-// upload doesn't time out. It stops once the response begins.
+// timerResettingBody restarts the idle timer each time part of the request body is sent, so that a
+// long upload doesn't time out. It stops once the response begins.
 type timerResettingBody struct {
 	io.ReadCloser
 
@@ -100,8 +104,8 @@ type timerResettingBody struct {
 
 // Read implements [io.Reader].
 func (b *timerResettingBody) Read(p []byte) (int, error) {
-	// Pause the timer, or it would fire just before the body's own read deadline. HTTP/2 doesn't wait for
-	// this read, so the service would be blamed for a client that stalled.
+	// Pause the timer, or it would fire just before the body's own read deadline. HTTP/2 doesn't
+	// wait for this read, so the service would be blamed for a client that stalled.
 	if b.bodyHasReadDeadline {
 		b.pauseTimer()
 	}

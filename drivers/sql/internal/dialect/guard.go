@@ -8,9 +8,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// Guard keeps a function from committing anything after the database rolls back its transaction, as MySQL
-// does after a deadlock and SQLite does after an interrupted statement. Without a Guard, the function's
-// later writes would be committed immediately, without the record.
+// Guard keeps a function from committing anything after the database rolls back its transaction, as
+// MySQL does after a deadlock and SQLite does after an interrupted statement. Without a Guard, the
+// function's later writes would be committed immediately, without the record.
 type Guard interface {
 	// Start is called before the transaction begins.
 	Start(ctx context.Context, c *sqlx.Conn) error
@@ -26,8 +26,8 @@ type Guard interface {
 	Stop(ctx context.Context, c *sqlx.Conn) error
 }
 
-// WroteAfterRollbackFunc reports whether a function without a [Guard] may have written after the database
-// rolled back tx. Databases only report how the last statement ended, and a closed connection reveals
-// nothing. If unwinds is true, that last statement may be a failed rollback to a savepoint rather than the
-// one that caused the rollback.
+// WroteAfterRollbackFunc reports whether a function without a [Guard] may have written after the
+// database rolled back tx. Databases only report how the last statement ended, and a closed
+// connection reveals nothing. If unwinds is true, that last statement may be a failed rollback to a
+// savepoint rather than the one that caused the rollback.
 type WroteAfterRollbackFunc func(ctx context.Context, tx sqlconn.Tx, unwinds bool) bool

@@ -27,7 +27,8 @@ const (
 	nowField
 )
 
-// expiredRecord returns a completed record of generation 7 whose retention ended, with changes to its numbers.
+// expiredRecord returns a completed record of generation 7 whose retention ended, with changes to
+// its numbers.
 func expiredRecord(t *testing.T, changes map[int]string) *Record {
 	t.Helper()
 	numbers := strings.Split("1,2,1,1,7,7,1,0,7,,8,1,0,100", ",")

@@ -5,8 +5,8 @@ import (
 	rules "github.com/idem-go/idem/internal/record"
 )
 
-// Verdict is what an existing record means for a claim. It either holds the result to return, such as a
-// stored outcome, or allows the claim to take over the key.
+// Verdict is what an existing record means for a claim. It either holds the result to return, such
+// as a stored outcome, or allows the claim to take over the key.
 type Verdict struct {
 	Result driver.ClaimResult // if the Decision is 0, the claim may take over the key
 
@@ -15,9 +15,9 @@ type Verdict struct {
 	From, Until      int64        // the claim may take over the key while From < now <= Until
 }
 
-// EvaluateClaim decides what a claim may do with an existing record. It doesn't grant the claim, because
-// the record may already be stale. The takeover statement rechecks the record, and that the time is within
-// the verdict's bounds.
+// EvaluateClaim decides what a claim may do with an existing record. It doesn't grant the claim,
+// because the record may already be stale. The takeover statement rechecks the record, and that the
+// time is within the verdict's bounds.
 func EvaluateClaim(r *Record, p *driver.ClaimParams) (Verdict, error) {
 	if err := r.CheckFor(p.Format); err != nil {
 		return Verdict{}, err
@@ -37,8 +37,8 @@ func EvaluateClaim(r *Record, p *driver.ClaimParams) (Verdict, error) {
 	return v, nil
 }
 
-// EvaluateClaimWithSteps decides a claim with a different fingerprint, once the caller finds that one of
-// the key's steps finished.
+// EvaluateClaimWithSteps decides a claim with a different fingerprint, once the caller finds that
+// one of the key's steps finished.
 func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResult, error) {
 	seen, c := r.Decoded()
 	seen.HasSteps = true
@@ -46,9 +46,9 @@ func EvaluateClaimWithSteps(r *Record, p *driver.ClaimParams) (driver.ClaimResul
 	return claimed.Answer, err
 }
 
-// StateAndPeriod returns the state of a record that has no live lease, and the period (from < now <= until)
-// in which that state holds. Time alone can change the state, so a write that depends on it must check the
-// period.
+// StateAndPeriod returns the state of a record that has no live lease, and the period (from < now
+// <= until) in which that state holds. Time alone can change the state, so a write that depends on
+// it must check the period.
 func (r *Record) StateAndPeriod() (state driver.State, from, until int64) {
 	seen, c := r.Decoded()
 	state, end := seen.StateAt(c)

@@ -13,8 +13,8 @@ import (
 
 func us(v int64) sql.NullInt64 { return sql.NullInt64{Int64: v, Valid: true} }
 
-// TestEvaluateClaim covers cases that would take ten minutes with a real clock, and the exact times at which a lease or a
-// retention ends.
+// TestEvaluateClaim covers cases that would take ten minutes with a real clock, and the exact times
+// at which a lease or a retention ends.
 func TestEvaluateClaim(t *testing.T) {
 	t.Parallel()
 	const now, unit = int64(1_700_000_000_000_000), int64(1000)
@@ -95,7 +95,8 @@ func TestEvaluateClaim(t *testing.T) {
 		if now <= v.From || now > v.Until {
 			t.Errorf("%s: the verdict is not valid now, but from %d until %d", what, v.From-now, v.Until-now)
 		}
-		// The verdict must be valid for as long as EvaluateClaim would return the same one, and not longer.
+		// The verdict must be valid for as long as EvaluateClaim would return the same one, and not
+		// longer.
 		for _, at := range []int64{v.From, v.Until + 1} {
 			if at <= 0 || at == Forever || v.Until == Forever && at != v.From {
 				continue

@@ -10,10 +10,11 @@ import (
 	"io"
 )
 
-// The types in this file pass statements straight to the Go driver. Going through database/sql would start
-// a goroutine for each query, just to watch a context that the driver already watches.
+// The types in this file pass statements straight to the Go driver. Going through database/sql
+// would start a goroutine for each query, just to watch a context that the driver already watches.
 
-// preparedStmtRunner runs one prepared statement on its connection. Its methods ignore their text argument.
+// preparedStmtRunner runs one prepared statement on its connection. Its methods ignore their text
+// argument.
 type preparedStmtRunner struct {
 	conn *sql.Conn
 	stmt driverStmt

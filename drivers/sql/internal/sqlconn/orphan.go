@@ -11,10 +11,10 @@ import (
 	"github.com/idem-go/idem/internal/wait"
 )
 
-// If a transaction's connection dies silently, the server keeps the transaction and its key's lock for
-// minutes or hours. Each of the store's transactions therefore also locks a random number, its lock ID,
-// which lets another connection find the orphaned session and kill it. A session that's running a statement
-// is left alone, because it may be committing.
+// If a transaction's connection dies silently, the server keeps the transaction and its key's lock
+// for minutes or hours. Each of the store's transactions therefore also locks a random number, its
+// lock ID, which lets another connection find the orphaned session and kill it. A session that's
+// running a statement is left alone, because it may be committing.
 
 const (
 	orphanKillCallerWait   = 2 * time.Second  // how long a call waits for its orphaned transaction to be killed
@@ -23,16 +23,16 @@ const (
 
 var orphanKillBackoff = wait.Backoff{First: 10 * time.Millisecond, Longest: wait.ReplyTimeout}
 
-// NewTxLockID picks the random number that c's transaction must lock, so that [Conn.KillOrphanedTx] can
-// find it.
+// NewTxLockID picks the random number that c's transaction must lock, so that [Conn.KillOrphanedTx]
+// can find it.
 func (c *Conn) NewTxLockID() int64 {
 	c.txLockID = rand.Int64() //nolint:gosec // it only has to differ from the others
 	return c.txLockID
 }
 
-// KillOrphanedTx ends c's transaction on the server in the background, if it has a lock ID. Call it after
-// Release closes the connection. If the server is known to be reachable, it waits briefly for the kill,
-// because the retry needs the key's lock.
+// KillOrphanedTx ends c's transaction on the server in the background, if it has a lock ID. Call it
+// after Release closes the connection. If the server is known to be reachable, it waits briefly for
+// the kill, because the retry needs the key's lock.
 func (c *Conn) KillOrphanedTx() {
 	if c.txLockID == 0 {
 		return
@@ -59,13 +59,15 @@ func (c *Conn) KillOrphanedTx() {
 	}
 }
 
-// isNetworkError reports whether err comes from the network, rather than from the server or a closed pool.
+// isNetworkError reports whether err comes from the network, rather than from the server or a
+// closed pool.
 func (p *Pool) isNetworkError(err error) bool {
 	_, network := errs.As[net.Error](err)
 	return err != nil && (network || p.config.Lost(err) || errors.Is(err, ErrTooLong))
 }
 
-// killIdleSession kills the session that holds txLockID, if it is idle. found reports whether any session held the lock.
+// killIdleSession kills the session that holds txLockID, if it is idle. found reports whether any
+// session held the lock.
 func (p *Pool) killIdleSession(ctx context.Context, txLockID int64) (found bool, err error) {
 	c, err := p.Borrow(ctx)
 	if err != nil {

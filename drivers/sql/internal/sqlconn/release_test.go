@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// instantConn is a connector, connection and transaction that answers at once, so that a test can try a race often. Like the
-// connection of pgx, it has no method IsValid, so database/sql closes it after the rollback of a cancelled transaction.
+// instantConn is a connector, connection and transaction that answers at once, so that a test can
+// try a race often. Like the connection of pgx, it has no method IsValid, so database/sql closes it
+// after the rollback of a cancelled transaction.
 type instantConn struct{ onClose func() }
 
 func (c instantConn) Connect(context.Context) (sqldriver.Conn, error) { return c, nil }

@@ -5,13 +5,14 @@ import (
 	"database/sql"
 )
 
-// Setting changes a session variable only while the store is using a connection. A nil *Setting does
-// nothing.
+// Setting changes a session variable only while the store is using a connection. A nil *Setting
+// does nothing.
 type Setting struct {
 	On, Off string // the statements that change the variable, and restore it
 }
 
-// Start changes the variable. Even if it fails, the caller must call Stop or discard the connection.
+// Start changes the variable. Even if it fails, the caller must call Stop or discard the
+// connection.
 func (s *Setting) Start(ctx context.Context, conn *sql.Conn) error {
 	if s == nil {
 		return nil
@@ -20,8 +21,8 @@ func (s *Setting) Start(ctx context.Context, conn *sql.Conn) error {
 	return err
 }
 
-// Stop restores the variable. If that fails, it discards the connection so that the next user doesn't
-// inherit the setting.
+// Stop restores the variable. If that fails, it discards the connection so that the next user
+// doesn't inherit the setting.
 func (s *Setting) Stop(ctx context.Context, conn *sql.Conn) {
 	if s == nil {
 		return
@@ -31,8 +32,8 @@ func (s *Setting) Stop(ctx context.Context, conn *sql.Conn) {
 	}
 }
 
-// ApplySetting changes a variable on a borrowed connection. If that fails, it releases the connection, so
-// the caller must not.
+// ApplySetting changes a variable on a borrowed connection. If that fails, it releases the
+// connection, so the caller must not.
 func (c *Conn) ApplySetting(ctx context.Context, s *Setting) error {
 	if s == nil {
 		return nil

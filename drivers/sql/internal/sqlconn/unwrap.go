@@ -8,8 +8,8 @@ import (
 // MaxWrappers limits how many layers of wrappers are searched for the real connection.
 const MaxWrappers = 8
 
-// Unwrap returns the connection inside a tracing or logging wrapper, or nil if no method or field exposes
-// it.
+// Unwrap returns the connection inside a tracing or logging wrapper, or nil if no method or field
+// exposes it.
 func Unwrap(conn any) sqldriver.Conn {
 	switch c := conn.(type) {
 	case interface{ Raw() sqldriver.Conn }:
@@ -33,8 +33,8 @@ func Unwrap(conn any) sqldriver.Conn {
 		if !canHold || field.IsZero() {
 			continue
 		}
-		// Read unexported fields too, which takes their address, because users can't add an Unwrap method
-		// to a library's wrapper.
+		// Read unexported fields too, which takes their address, because users can't add an Unwrap
+		// method to a library's wrapper.
 		readable := reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
 		if inner, ok := reflect.TypeAssert[sqldriver.Conn](readable); ok {
 			return inner

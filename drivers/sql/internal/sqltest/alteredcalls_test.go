@@ -22,7 +22,8 @@ type payingCall struct {
 	wantFirst, wantRetry error
 }
 
-// checkEveryKindOfCall pays in every way that idem offers, purges the expired records in between, and retries each payment.
+// checkEveryKindOfCall pays in every way that idem offers, purges the expired records in between,
+// and retries each payment.
 func checkEveryKindOfCall(t *testing.T, b *testStore) {
 	t.Helper()
 	pay := func(ctx context.Context, name string) error {

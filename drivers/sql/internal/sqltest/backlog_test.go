@@ -24,7 +24,8 @@ import (
 
 var withRowLocks = []testenv.Name{testenv.Postgres, testenv.MySQL, testenv.MariaDB}
 
-// outboxTable is the table of a store on one connection, so that the counters of its session see all statements.
+// outboxTable is the table of a store on one connection, so that the counters of its session see
+// all statements.
 type outboxTable struct {
 	allstores.Store
 
@@ -82,7 +83,8 @@ func (o *outboxTable) readSoFar() (n int) {
 		if _, err := o.DB.ExecContext(o.t.Context(), "SELECT pg_stat_force_next_flush()"); err != nil {
 			o.t.Skipf("counting needs PostgreSQL 15: %v", err)
 		}
-		// Entries of indexes are not counted: those of old versions of a row are read for as long as any other test has a transaction open.
+		// Entries of indexes are not counted: those of old versions of a row are read for as long
+		// as any other test has a transaction open.
 		testenv.Must(o.t, o.DB.Get(&n, `SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = $1`, o.table))
 		return n
 	}
@@ -185,7 +187,8 @@ func (o *outboxTable) execEach(script string) error {
 	return nil
 }
 
-// wantLockTimeout checks that a script gives up behind an open transaction. While it waits, all calls wait behind it.
+// wantLockTimeout checks that a script gives up behind an open transaction. While it waits, all
+// calls wait behind it.
 func (o *outboxTable) wantLockTimeout(script string) {
 	o.t.Helper()
 	o.DB.SetMaxOpenConns(2)

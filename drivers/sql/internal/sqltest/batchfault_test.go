@@ -87,8 +87,9 @@ func (c *brokenConnFixture) everywhereInBatches(t *testing.T, b *testStore, prox
 
 const batchingChild testenv.Child[killSpec] = "IDEMSQL_TEST_BATCH"
 
-// batchProcess makes as many calls as fill a batch, and writes their effects and their returns to the ledger. It can be
-// killed after the first statement of each text, each COMMIT, the first effect and the first return.
+// batchProcess makes as many calls as fill a batch, and writes their effects and their returns to
+// the ledger. It can be killed after the first statement of each text, each COMMIT, the first
+// effect and the first return.
 func batchProcess(k killSpec) error {
 	connector, err := k.connector()
 	if err != nil {

@@ -310,7 +310,8 @@ func TestLockedIndexEntryDoesNotStallABatchOfRenewals(t *testing.T) {
 			claims[0].Input = []byte("input")
 			atOnce(claims, b.claimNew)
 
-			// The lock also covers the first entry after its range, so give it one that no member needs.
+			// The lock also covers the first entry after its range, so give it one that no member
+			// needs.
 			spare := claimOf("spare")
 			spare.Retention = time.Second
 			s.openTable(t, b.path, b.table).claimNew(spare)

@@ -23,7 +23,8 @@ import (
 
 // rowsAfterRun returns every row, without the times that depend on the clock.
 func (b *testStore) rowsAfterRun() (all []string) {
-	// Every duration in these tests is a whole number of hours, so half an hour absorbs their own time.
+	// Every duration in these tests is a whole number of hours, so half an hour absorbs their own
+	// time.
 	hoursUntil := func(column string) string {
 		micros := "(" + column + " - claimed_at + 1800000000)"
 		return "(" + micros + " - " + micros + " % 3600000000)"
@@ -76,8 +77,8 @@ func TestBatchedRenewalsAndStepsWriteTheSameRowsAsSingleOnes(t *testing.T) {
 	})
 }
 
-// A trigger hides the time that MySQL's and MariaDB's batches report. A renewal doesn't need it, and
-// a batch of steps reads it once for all members.
+// A trigger hides the time that MySQL's and MariaDB's batches report. A renewal doesn't need it,
+// and a batch of steps reads it once for all members.
 func TestRenewalsAndStepsShareRoundTrips(t *testing.T) {
 	t.Parallel()
 	onKindsBatchedInRuns(t, func(t *testing.T, s server, kind batch.Kind) {
@@ -164,7 +165,8 @@ func TestRequestsThatMustNotBeBatchedAreSentAtOnce(t *testing.T) {
 	})
 }
 
-// Batches of claims get only every second connection, so behind them, running functions would starve.
+// Batches of claims get only every second connection, so behind them, running functions would
+// starve.
 func TestRenewalsAndStepsDoNotQueueBehindBatchesOfClaims(t *testing.T) {
 	t.Parallel()
 	onKindsBatchedInRuns(t, func(t *testing.T, s server, kind batch.Kind) {
@@ -262,7 +264,8 @@ func TestDeadConnectionOfABatchIsReplacedAfterItsMembersShortestReplyTimeout(t *
 	}
 }
 
-// Changing and restoring MySQL's lock timeout takes two round trips, and protects only other members.
+// Changing and restoring MySQL's lock timeout takes two round trips, and protects only other
+// members.
 func TestStalledBatchChangesTheLockTimeoutOnlyForSeveralMembers(t *testing.T) {
 	t.Parallel()
 	s := servers["mysql"]
@@ -294,7 +297,8 @@ func TestStalledBatchChangesTheLockTimeoutOnlyForSeveralMembers(t *testing.T) {
 	})
 }
 
-// A batch that the server refused would go unnoticed, because its members then send their own statements.
+// A batch that the server refused would go unnoticed, because its members then send their own
+// statements.
 func TestPrivilegesInTheGuideAreEnoughForBatches(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {

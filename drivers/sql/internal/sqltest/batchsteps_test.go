@@ -196,7 +196,8 @@ func TestErasingAKeysStepsDuringABatchLeavesNoStepWithoutItsLink(t *testing.T) {
 					}
 					return step
 				}
-				// Give each member a link, so that the transaction's gap locks can't block them all.
+				// Give each member a link, so that the transaction's gap locks can't block them
+				// all.
 				atOnce(claims, func(p driver.ClaimParams) {
 					p.Token = stores.NewToken()
 					if _, err := single.Complete(t.Context(), stepFor(p)); !errors.Is(err, driver.ErrLost) {

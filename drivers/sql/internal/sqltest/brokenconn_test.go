@@ -15,9 +15,9 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// TestGuaranteesHoldWhenConnectionsBreak breaks the connection before, in the middle of and after each message of a
-// call, in both directions. That includes the COMMIT. The result of the call must match the database, and the number of
-// effects must match the guarantee.
+// TestGuaranteesHoldWhenConnectionsBreak breaks the connection before, in the middle of and after
+// each message of a call, in both directions. That includes the COMMIT. The result of the call must
+// match the database, and the number of effects must match the guarantee.
 func TestGuaranteesHoldWhenConnectionsBreak(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it tries each fault at each point")
@@ -46,7 +46,8 @@ func TestGuaranteesHoldWhenConnectionsBreak(t *testing.T) {
 	})
 }
 
-// brokenConnFixture is the setup of a test that breaks connections: a server, a table and a guarantee.
+// brokenConnFixture is the setup of a test that breaks connections: a server, a table and a
+// guarantee.
 type brokenConnFixture struct {
 	server
 
@@ -55,8 +56,8 @@ type brokenConnFixture struct {
 	cuts      int
 }
 
-// everywhere makes calls, and breaks the connection at the first message, then at the second, and so on, until a call
-// has no more messages.
+// everywhere makes calls, and breaks the connection at the first message, then at the second, and
+// so on, until a call has no more messages.
 func (c *brokenConnFixture) everywhere(t *testing.T, d faults.Direction, f faults.Fault) {
 	t.Helper()
 	b, p := c.through(t, c.shared)
@@ -104,8 +105,9 @@ func (c *brokenConnFixture) operation(t *testing.T, b *testStore, lease time.Dur
 	return stores.Operation(t, "cuts", b.Store, c.guarantee, opts...)
 }
 
-// executeAndDrain calls the key. After a slow success, it waits until the outcome is stored: if the machine stalls for a
-// whole lease, the call returns first, and stores its outcome in the background. A quick call must have stored it already.
+// executeAndDrain calls the key. After a slow success, it waits until the outcome is stored: if the
+// machine stalls for a whole lease, the call returns first, and stores its outcome in the
+// background. A quick call must have stored it already.
 func (c *brokenConnFixture) executeAndDrain(t *testing.T, b *testStore, op *idem.Operation, key string) (string, error) {
 	t.Helper()
 	began := time.Now()
@@ -119,8 +121,8 @@ func (c *brokenConnFixture) executeAndDrain(t *testing.T, b *testStore, op *idem
 	return value, nil
 }
 
-// effect returns a function that inserts an effect row: in the call's transaction under ExactlyOnce, and otherwise over
-// a connection that bypasses the proxy.
+// effect returns a function that inserts an effect row: in the call's transaction under
+// ExactlyOnce, and otherwise over a connection that bypasses the proxy.
 func (c *brokenConnFixture) effect(b *testStore, key string) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		if c.guarantee == idem.ExactlyOnce {
@@ -158,8 +160,8 @@ func (c *brokenConnFixture) check(t *testing.T, direct *idem.Operation, key, val
 	}
 }
 
-// The test covers only Go drivers that close the connection when the context ends. lib/pq instead sends a request to
-// cancel the statement, and waits for the reply.
+// The test covers only Go drivers that close the connection when the context ends. lib/pq instead
+// sends a request to cancel the statement, and waits for the reply.
 func TestCallReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {

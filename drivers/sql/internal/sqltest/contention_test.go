@@ -44,8 +44,8 @@ type contendReport struct {
 	Errors   []string `json:"errors"`   // other errors
 }
 
-// contendProcess calls the same keys as the other processes. It first waits until stdin is closed, so that all
-// processes begin at the same time.
+// contendProcess calls the same keys as the other processes. It first waits until stdin is closed,
+// so that all processes begin at the same time.
 func contendProcess(c contendSpec) error {
 	db, err := sqlx.Open(c.Driver, c.DSN)
 	if err != nil {
@@ -101,8 +101,8 @@ func (c contendSpec) contend(op *idem.Operation, db *sqlx.DB) (report contendRep
 	return report
 }
 
-// TestKeysRunOnceAlthoughManyProcessesCallThem calls the same keys from four processes. ErrInProgress is the only
-// error that a call may return.
+// TestKeysRunOnceAlthoughManyProcessesCallThem calls the same keys from four processes.
+// ErrInProgress is the only error that a call may return.
 func TestKeysRunOnceAlthoughManyProcessesCallThem(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it starts many processes")
@@ -179,7 +179,8 @@ func (c contendSpec) run(t *testing.T, b *testStore) {
 	var effects, keys int
 	testenv.Must(t, b.db.Get(&effects, "SELECT count(*) FROM "+c.Table+"_effects"))
 	testenv.Must(t, b.db.Get(&keys, "SELECT count(DISTINCT id) FROM "+c.Table+"_effects"))
-	// Under ExactlyOnce, a function may run again after a conflict, because its effect was rolled back.
+	// Under ExactlyOnce, a function may run again after a conflict, because its effect was rolled
+	// back.
 	if effects != c.Keys || keys != c.Keys || c.Guarantee != idem.ExactlyOnce && sum.Ran != c.Keys {
 		t.Errorf("%d functions ran, %d effects for %d keys, want %d", sum.Ran, effects, keys, c.Keys)
 	}

@@ -42,7 +42,8 @@ type traffic struct {
 	cancels atomic.Int64  // cancel requests of PostgreSQL
 }
 
-// inAnswer matches the answer to a look. The question may be prepared already, so its text is not always sent.
+// inAnswer matches the answer to a look. The question may be prepared already, so its text is not
+// always sent.
 var inAnswer = regexp.MustCompile("primary|alone|PROCESSLIST")
 
 func newTraffic() *traffic { return &traffic{looks: make(chan struct{}, 1)} }
@@ -75,7 +76,8 @@ func (w *traffic) awaitChecks(n int) {
 	}
 }
 
-// openIdle limits the pool to n connections, opens them, runs the statements on each, and leaves them idle.
+// openIdle limits the pool to n connections, opens them, runs the statements on each, and leaves
+// them idle.
 func (b *testStore) openIdle(n int, statements ...string) {
 	b.t.Helper()
 	b.db.SetMaxOpenConns(n)
@@ -254,7 +256,8 @@ func TestWriteThatWaitsForAStandbyIsNotCancelled(t *testing.T) {
 func TestStoreLeavesConnectionsThatOnlyRead(t *testing.T) {
 	t.Parallel()
 
-	// The store spends at most this long on closing idle connections, so on a stalled machine it may leave some open.
+	// The store spends at most this long on closing idle connections, so on a stalled machine it
+	// may leave some open.
 	const discardTimeout = 100 * time.Millisecond
 	const maxTries = 10
 
@@ -313,7 +316,8 @@ func TestServerWithoutAFreeConnectionIsAskedThroughThePool(t *testing.T) {
 		b, p := s.through(t, s.open(t))
 		b.openIdle(3)
 
-		// The first statement is lost. New connections are refused from then on, until the server has been asked.
+		// The first statement is lost. New connections are refused from then on, until the server
+		// has been asked.
 		lost, asked := false, false
 		p.Handle(func(m faults.Message) faults.Fault {
 			asked = asked || bytes.Contains(m.Data, []byte("pg_stat_activity"))

@@ -14,8 +14,9 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// These handlers are correct with their own transactions, and wrong once idem begins the transaction and the status decides on the
-// commit. Each runs without idem and through Enlist, and must end with the same statuses and the same ledger.
+// These handlers are correct with their own transactions, and wrong once idem begins the
+// transaction and the status decides on the commit. Each runs without idem and through Enlist, and
+// must end with the same statuses and the same ledger.
 
 // handlerKit is how a handler gets its transactions and its requests, with or without idem.
 type handlerKit struct {
@@ -57,7 +58,8 @@ func TestHandlerThatEnlistsBehavesAsWithoutIdem(t *testing.T) {
 	}
 }
 
-// The second request gets the mutex as soon as the first one releases it, while the first handler is still running.
+// The second request gets the mutex as soon as the first one releases it, while the first handler
+// is still running.
 func withdrawTwiceUnderAMutex(k handlerKit) []int {
 	var account sync.Mutex
 	withdraw := func(ctx context.Context) int {
@@ -98,7 +100,8 @@ func chargeForWrongPINs(k handlerKit) []int {
 	return []int{k.send(enterWrongPIN), k.send(enterWrongPIN), k.send(enterWrongPIN)}
 }
 
-// The second request commits after the first one's lookup and, where the database allows it, even after its Enlist.
+// The second request commits after the first one's lookup and, where the database allows it, even
+// after its Enlist.
 func withdrawTwiceAfterALookup(k handlerKit) []int {
 	lockAndWithdraw := func(ctx context.Context, tx *sql.Tx) (int, bool) {
 		k.mustExec(ctx, tx, "UPDATE @accounts SET version = version + 1 WHERE id = 1")
@@ -147,7 +150,8 @@ func (k handlerKit) transact(ctx context.Context, body func(context.Context, *sq
 	return status
 }
 
-// send serves a new request with handle, and returns its status. With idem, it also sends a duplicate, which must receive the same status.
+// send serves a new request with handle, and returns its status. With idem, it also sends a
+// duplicate, which must receive the same status.
 func (k handlerKit) send(handle func(context.Context) int) int {
 	var handler http.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.WriteHeader(handle(r.Context())) })
 	key := newID()

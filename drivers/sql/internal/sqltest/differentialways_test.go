@@ -23,7 +23,8 @@ import (
 // keyedCall uses idem with a key, either around the body or before it.
 type keyedCall func(ctx context.Context, key string, body differential.Body) error
 
-// position is where a call is made: outside any transaction, in the application's, or in another ExactlyOnce call.
+// position is where a call is made: outside any transaction, in the application's, or in another
+// ExactlyOnce call.
 type position string
 
 const (
@@ -114,7 +115,8 @@ func (b *bank) newKeyWays() []differential.Way {
 	)
 }
 
-// usedKeyWays returns the ways in which a call meets other records, or starts work in the background.
+// usedKeyWays returns the ways in which a call meets other records, or starts work in the
+// background.
 func (b *bank) usedKeyWays() []differential.Way {
 	b.t.Helper()
 	ctx, payments := b.t.Context(), b.payments()

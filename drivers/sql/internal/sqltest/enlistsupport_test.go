@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
-// till is a program that commits its own transactions, each of which adds an entry to the bank's ledger.
+// till is a program that commits its own transactions, each of which adds an entry to the bank's
+// ledger.
 type till struct{ *bank }
 
 var (
@@ -35,7 +36,8 @@ func eachTill(t *testing.T, test func(*testing.T, till)) {
 	})
 }
 
-// process returns the operation of a new process, which shares nothing with the others but the database.
+// process returns the operation of a new process, which shares nothing with the others but the
+// database.
 func (x till) process(opts ...idem.OperationOption) *idem.Operation {
 	x.t.Helper()
 	return x.operation("payments", x.store, idem.AtLeastOnce, append(opts, idem.WithOwnTransaction())...)
@@ -79,7 +81,8 @@ func (x till) mustNotRun(context.Context) error {
 	return nil
 }
 
-// want calls fn with the key "k", and checks the call's error and how many payments the ledger has afterward.
+// want calls fn with the key "k", and checks the call's error and how many payments the ledger has
+// afterward.
 func (x till) want(op *idem.Operation, fn func(context.Context) error, wantErr error, wantPayments int) {
 	x.t.Helper()
 	if err := idem.Do(x.t.Context(), "k", fn, idem.On(op)); !errors.Is(err, wantErr) {
@@ -102,8 +105,9 @@ func (x till) wantLogged(want int, texts ...string) {
 	}
 }
 
-// suspend starts a call whose function calls pause at some point. It returns once the function is paused and its lease has expired, as
-// if the process had been stopped. resume lets the function continue, and returns the call's error.
+// suspend starts a call whose function calls pause at some point. It returns once the function is
+// paused and its lease has expired, as if the process had been stopped. resume lets the function
+// continue, and returns the call's error.
 func (x till) suspend(fn func(ctx context.Context, pause func()) error) (resume func() error) {
 	x.t.Helper()
 	paused, proceed, result := make(chan struct{}), make(chan struct{}), make(chan error, 1)

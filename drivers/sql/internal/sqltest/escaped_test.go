@@ -29,7 +29,8 @@ func TestWriteAfterADeadlockInAJoinedTransactionIsNotRepeated(t *testing.T) {
 
 func TestWriteAfterARollbackOfAJoinedTransactionOnSQLiteIsNotRepeated(t *testing.T) {
 	t.Parallel()
-	// The store has five seconds to block the key. On a simulated clock, a stalled machine can't use them up.
+	// The store has five seconds to block the key. On a simulated clock, a stalled machine can't
+	// use them up.
 	synctest.Test(t, func(t *testing.T) {
 		b := setup(t)
 		b.table = "ledger"
@@ -85,7 +86,8 @@ func TestErrorAfterAnEscapedWriteSaysWhetherTheKeyCouldNotBeBlocked(t *testing.T
 	}
 }
 
-// checkJoinedRollback checks that a key can be retried after rollBack if, and only if, the function wrote nothing more.
+// checkJoinedRollback checks that a key can be retried after rollBack if, and only if, the function
+// wrote nothing more.
 func checkJoinedRollback(t *testing.T, b *testStore, rollBack func(context.Context, *sqlx.Tx) error) {
 	t.Helper()
 	op := stores.Operation(t, "transfers", b.Store, idem.ExactlyOnce)

@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// TestRecordsOfTheFirstFormatAreRead reads records of the first version of idem. The records are in the files
-// testdata/v1_*.sql, which must never change.
+// TestRecordsOfTheFirstFormatAreRead reads records of the first version of idem. The records are in
+// the files testdata/v1_*.sql, which must never change.
 func TestRecordsOfTheFirstFormatAreRead(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) {

@@ -90,7 +90,8 @@ func TestWrappedSQLiteCommitsNoEffectTwice(t *testing.T) {
 	}
 }
 
-// checkWriteAfterRollback calls a function that writes after SQLite has rolled its transaction back, and retries it.
+// checkWriteAfterRollback calls a function that writes after SQLite has rolled its transaction
+// back, and retries it.
 func checkWriteAfterRollback(t *testing.T, wrap func(sqldriver.Conn) sqldriver.Conn, returned, wantRetry error) {
 	t.Helper()
 	path := testenv.Backend(t, testenv.SQLite)

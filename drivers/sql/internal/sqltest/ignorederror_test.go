@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// mishaps are ways in which a statement of a function fails. Each returns the error of the statement.
+// mishaps are ways in which a statement of a function fails. Each returns the error of the
+// statement.
 var mishaps = map[string]func(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) error{
 	"deadlock":          deadlock,
 	"lock timeout":      lockTimeout,
@@ -25,7 +26,8 @@ var mishaps = map[string]func(ctx context.Context, s server, b *testStore, tx *s
 	"killed connection": killedConnection,
 }
 
-// habits are the ways in which a function can react to the error of a statement. later writes another effect.
+// habits are the ways in which a function can react to the error of a statement. later writes
+// another effect.
 var habits = map[string]func(err error, later func() error) error{
 	"returns the error": func(err error, _ func() error) error { return err },
 	"hides the error": func(_ error, later func() error) error {
@@ -134,9 +136,9 @@ func TestIgnoredDeadlockInAJoinedTransactionIsAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// checkHabit checks that the two writes of an ExactlyOnce function are committed together or not at all, and that
-// each exists once after a retry. The first run calls fail after the first write, and passes it a callback that makes
-// the second write.
+// checkHabit checks that the two writes of an ExactlyOnce function are committed together or not at
+// all, and that each exists once after a retry. The first run calls fail after the first write, and
+// passes it a callback that makes the second write.
 func checkHabit(t *testing.T, b *testStore, key string, fail func(ctx context.Context, later func() error) error) {
 	t.Helper()
 	op, err := idem.New("transfers", b.Store, idem.ExactlyOnce, idem.WithWait(time.Minute)) // waits for the server to unlock a killed session's key
@@ -245,8 +247,8 @@ func killedConnection(ctx context.Context, s server, b *testStore, tx *sqlx.Tx) 
 const endless = "information_schema.collations a JOIN information_schema.collations b JOIN information_schema.collations c " +
 	"JOIN information_schema.collations d JOIN information_schema.collations e"
 
-// ended starts a slow INSERT in tx, interrupts it from another connection, and returns the error of the INSERT. end is
-// the SQL statement that interrupts it, with %d for the ID of tx's session.
+// ended starts a slow INSERT in tx, interrupts it from another connection, and returns the error of
+// the INSERT. end is the SQL statement that interrupts it, with %d for the ID of tx's session.
 func ended(ctx context.Context, s server, b *testStore, tx *sqlx.Tx, end string) error {
 	session := s.session(ctx, b, tx)
 	failed := make(chan error)

@@ -71,8 +71,8 @@ func (c *interceptedConn) Close() error {
 	return c.fullConn.Close()
 }
 
-// ExecContext has database/sql prepare a statement with arguments. The MySQL client would do the same, and the
-// interceptor would then see the statement twice.
+// ExecContext has database/sql prepare a statement with arguments. The MySQL client would do the
+// same, and the interceptor would then see the statement twice.
 func (c *interceptedConn) ExecContext(ctx context.Context, text string, args []sqldriver.NamedValue) (sqldriver.Result, error) {
 	if len(args) > 0 {
 		return nil, sqldriver.ErrSkip
@@ -133,7 +133,8 @@ func (s interceptedStmt) QueryContext(ctx context.Context, args []sqldriver.Name
 	return s.Stmt.(sqldriver.StmtQueryContext).QueryContext(ctx, args)
 }
 
-// interceptedTx rolls back if its COMMIT or ROLLBACK is replaced, so that its locks delay no other test.
+// interceptedTx rolls back if its COMMIT or ROLLBACK is replaced, so that its locks delay no other
+// test.
 type interceptedTx struct {
 	tx sqldriver.Tx
 	in interceptor

@@ -41,8 +41,8 @@ type killSpec struct {
 	Guarantee idem.Guarantee `json:"guarantee"`
 }
 
-// killProcess makes one call. It can be killed after each statement, before and after each call of the driver, and
-// before and after the effect.
+// killProcess makes one call. It can be killed after each statement, before and after each call of
+// the driver, and before and after the effect.
 func killProcess(k killSpec) error {
 	connector, err := k.connector()
 	if err != nil {
@@ -88,7 +88,8 @@ func (k killSpec) operation(db *sqlx.DB, c *faults.Crasher) (*idem.Operation, er
 	return idem.New("kills", faults.WithPoints(store, c), k.Guarantee, with...)
 }
 
-// effect returns a function with one effect: a row in its transaction, or a line in a file if it has no transaction.
+// effect returns a function with one effect: a row in its transaction, or a line in a file if it
+// has no transaction.
 func (k killSpec) effect(c *faults.Crasher) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		c.Point("entered")
@@ -123,8 +124,8 @@ type victim struct {
 
 func (v victim) reached(point string) bool { return slices.Contains(v.points, point) }
 
-// claimed, effected and recorded report how far the call got. If the process was killed after it had sent a statement,
-// a server still executes the statement, but SQLite does not.
+// claimed, effected and recorded report how far the call got. If the process was killed after it
+// had sent a statement, a server still executes the statement, but SQLite does not.
 func (v victim) claimed() bool {
 	return v.reached("after Claim") || v.Driver != "" && (v.reached("sent INSERT") || v.reached("sent WITH"))
 }
@@ -133,8 +134,8 @@ func (v victim) recorded() bool {
 	return v.reached("after Complete") || v.Driver != "" && v.reached("sent UPDATE")
 }
 
-// metSlowStore reports whether the call has renewed or released its lease. It does that only if the store is slow, and the
-// methods above then misjudge how far it got.
+// metSlowStore reports whether the call has renewed or released its lease. It does that only if the
+// store is slow, and the methods above then misjudge how far it got.
 func (v victim) metSlowStore() bool { return v.reached("before Renew") || v.reached("before Release") }
 
 // wantEffects returns how many effects there must be after a retry.
@@ -148,8 +149,8 @@ func (v victim) wantEffects() int {
 	return 1
 }
 
-// TestGuaranteesHoldWhenProcessesAreKilled kills processes at every point of a call,
-// and counts the effects after a retry of each key.
+// TestGuaranteesHoldWhenProcessesAreKilled kills processes at every point of a call, and counts the
+// effects after a retry of each key.
 func TestGuaranteesHoldWhenProcessesAreKilled(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
@@ -177,9 +178,9 @@ func TestGuaranteesHoldWhenProcessesAreKilledOnServers(t *testing.T) {
 	})
 }
 
-// killAll kills n processes: the first at point 1 of the call, the second at point 2, and so on. When a process
-// survives, because its call has fewer points, the next is killed at point 1 again. Then killAll calls their keys again,
-// and counts the effects.
+// killAll kills n processes: the first at point 1 of the call, the second at point 2, and so on.
+// When a process survives, because its call has fewer points, the next is killed at point 1 again.
+// Then killAll calls their keys again, and counts the effects.
 func killAll(t *testing.T, s *testStore, k killSpec, n int) {
 	t.Helper()
 	op, err := k.operation(s.db, nil)
@@ -219,8 +220,8 @@ func killAll(t *testing.T, s *testStore, k killSpec, n int) {
 	t.Logf("%d killed, by point: %v", len(victims), died)
 }
 
-// run starts a process that makes one call with the key, and kills the process at its nth crash point (see
-// killProcess), if the call has that many.
+// run starts a process that makes one call with the key, and kills the process at its nth crash
+// point (see killProcess), if the call has that many.
 func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool, err error) {
 	t.Helper()
 	k.Key = key
@@ -230,8 +231,8 @@ func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool, e
 	return victim{k, points}, killed, err
 }
 
-// wantUnknownAtOnce calls an AtMostOnce key whose process was just killed. The call must return ErrOutcomeUnknown, and
-// Error.Final must be false until the lease has expired.
+// wantUnknownAtOnce calls an AtMostOnce key whose process was just killed. The call must return
+// ErrOutcomeUnknown, and Error.Final must be false until the lease has expired.
 func wantUnknownAtOnce(t *testing.T, op *idem.Operation, v victim, began time.Time) {
 	t.Helper()
 	_, err := idem.Execute(t.Context(), v.Key, v.effect(nil), idem.On(op))

@@ -11,10 +11,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/allstores"
 )
 
-// These tests check the lifetimes in docs/reference/guarantees.md that need a SQL store. The others are in internal/apitest.
+// These tests check the lifetimes in docs/reference/guarantees.md that need a SQL store. The others
+// are in internal/apitest.
 
-// aroundLimit runs test on SQLite, with an age shortly before the limit and with one shortly after it. The database's clock keeps
-// running, so the first leaves time for a slow machine.
+// aroundLimit runs test on SQLite, with an age shortly before the limit and with one shortly after
+// it. The database's clock keeps running, so the first leaves time for a slow machine.
 func aroundLimit(t *testing.T, name string, limit time.Duration, test func(x till, age time.Duration, expired bool)) {
 	t.Helper()
 	for _, age := range []time.Duration{limit - 10*time.Minute, limit + time.Second} {

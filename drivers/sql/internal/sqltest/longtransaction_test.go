@@ -20,9 +20,10 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// TestDuplicatesOfALongTransactionDoNotWaitInTheServer makes 50 duplicate calls, each with WithWait(200 ms), while
-// the ExactlyOnce function of their key runs. They use another pool, of 5 connections. They must return in time, must
-// not delay calls of other keys, and must not wait for a lock in the server.
+// TestDuplicatesOfALongTransactionDoNotWaitInTheServer makes 50 duplicate calls, each with
+// WithWait(200 ms), while the ExactlyOnce function of their key runs. They use another pool, of 5
+// connections. They must return in time, must not delay calls of other keys, and must not wait for
+// a lock in the server.
 func TestDuplicatesOfALongTransactionDoNotWaitInTheServer(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
@@ -216,8 +217,8 @@ func TestSeveralProcessesMayMigrateAServerAtTheSameTime(t *testing.T) {
 	})
 }
 
-// migrateServer does the same as migrateProcess on a server. The lines of spec are the Go driver, the DSN and the
-// table.
+// migrateServer does the same as migrateProcess on a server. The lines of spec are the Go driver,
+// the DSN and the table.
 func migrateServer(spec string) error {
 	part := strings.Split(spec, "\n")
 	db, err := sqlx.Open(part[0], part[1])

@@ -24,7 +24,8 @@ const (
 	justOverLongWait  = 5200 * time.Millisecond
 )
 
-// narrowStore has a single connection. It runs on a simulated clock, which stands still while the database is working.
+// narrowStore has a single connection. It runs on a simulated clock, which stands still while the
+// database is working.
 type narrowStore struct {
 	*testStore
 
@@ -83,7 +84,8 @@ var blockages = map[string]func(*testing.T, *testStore) (unblock func()){
 	},
 }
 
-// startCall makes a call with a new key in the background. finish waits for it, and checks that it ran once and succeeded.
+// startCall makes a call with a new key in the background. finish waits for it, and checks that it
+// ran once and succeeded.
 func startCall(t *testing.T, op *idem.Operation) (finish func()) {
 	t.Helper()
 	runs, result := 0, make(chan error, 1)
@@ -275,7 +277,8 @@ func TestBothPoolsOfAStoreShareOneWarningAMinute(t *testing.T) {
 		testenv.Must(t, err)
 		time.AfterFunc(8*time.Second, func() { _ = own.Close() })
 
-		// The nested call waits for the second pool, and a second later, another call begins to wait for the first.
+		// The nested call waits for the second pool, and a second later, another call begins to
+		// wait for the first.
 		op, finish := s.operation(idem.AtLeastOnce), make(chan func(), 1)
 		time.AfterFunc(time.Second, func() { finish <- startCall(t, op) })
 		testenv.Must(t, testenv.ErrorOf(s.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {

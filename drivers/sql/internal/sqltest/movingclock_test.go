@@ -21,8 +21,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// SQLite's own clock stands still during a statement, but a program can replace unixepoch with a function whose clock doesn't.
-// These tests use one that advances at every reading.
+// SQLite's own clock stands still during a statement, but a program can replace unixepoch with a
+// function whose clock doesn't. These tests use one that advances at every reading.
 
 // registerMovingClock must run before any test opens a connection.
 func registerMovingClock() {

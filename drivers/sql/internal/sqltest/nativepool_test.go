@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// lendingPool is a native pool with the optional methods of idempgx's, whose module the quick tests leave out.
+// lendingPool is a native pool with the optional methods of idempgx's, whose module the quick tests
+// leave out.
 type lendingPool struct{ onlyBegins }
 
 func (p lendingPool) Lend(ctx context.Context) (conn idemsql.NativePool, release, detach func(), err error) {

@@ -34,7 +34,8 @@ func (o *outboxTable) addOpenIndex() {
 	o.exec(strings.NewReplacer("idem_records", "{table}", " CONCURRENTLY", "").Replace(string(match[1])))
 }
 
-// addPayouts makes calls with and without a scope. Every fourth one leaves an unknown outcome, and it returns their keys.
+// addPayouts makes calls with and without a scope. Every fourth one leaves an unknown outcome, and
+// it returns their keys.
 func addPayouts(t *testing.T, op *idem.Operation, calls int) (unknown []string) {
 	t.Helper()
 	for i := range calls {

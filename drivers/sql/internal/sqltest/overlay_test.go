@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/overlay"
 )
 
-// The tests in drivers/sql can't import SQLite, or every user would download it. Its examples therefore end with
-// "Prints:" instead of "Output:", and run only here.
+// The tests in drivers/sql can't import SQLite, or every user would download it. Its examples
+// therefore end with "Prints:" instead of "Output:", and run only here.
 func TestExamplesAndTestsOfTheDriverPassOnSQLite(t *testing.T) {
 	t.Parallel()
 	const dir = "../.."

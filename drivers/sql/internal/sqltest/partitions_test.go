@@ -8,7 +8,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// Every partition numbers its rows from the start, so the locked rows share their ctids with unlocked ones.
+// Every partition numbers its rows from the start, so the locked rows share their ctids with
+// unlocked ones.
 func TestPurgeOfPartitionsKeepsItsLimitAndSkipsLockedRows(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
@@ -33,7 +34,8 @@ func TestPurgeOfPartitionsKeepsItsLimitAndSkipsLockedRows(t *testing.T) {
 	}
 }
 
-// A child table shares no unique key with its parent, so a live row can match an expired one in both its key and its ctid.
+// A child table shares no unique key with its parent, so a live row can match an expired one in
+// both its key and its ctid.
 func TestPurgeKeepsALiveRecordWhoseArchivedCopyExpired(t *testing.T) {
 	t.Parallel()
 	b := servers["postgres"].open(t)

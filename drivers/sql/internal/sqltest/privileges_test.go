@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// restricted opens the table of b as a user who only has the privileges that calls need, according to docs/reference/servers.md.
+// restricted opens the table of b as a user who only has the privileges that calls need, according
+// to docs/reference/servers.md.
 func (s server) restricted(t *testing.T, b *testStore) *testStore {
 	t.Helper()
 	user := "plain_" + strings.ToLower(newID()[:8])

@@ -11,9 +11,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// If a joined transaction's search_path has no table, the call names the default table with its schema.
+// If a joined transaction's search_path has no table, the call names the default table with its
+// schema.
 
-// The function commits the new path along with the claim, so the pool's only connection can't find the table without its schema.
+// The function commits the new path along with the claim, so the pool's only connection can't find
+// the table without its schema.
 func TestKeyIsBlockedInTheDefaultTableIfThePathHasNoTable(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
@@ -29,8 +31,9 @@ func TestKeyIsBlockedInTheDefaultTableIfThePathHasNoTable(t *testing.T) {
 	shared.mustClaim(claimOf("x"), driver.DecisionUncertain)
 }
 
-// The unqualified name may stand for a tenant's table, so its cursor and its pauses say nothing about the default table. A first
-// sweep begins at the earliest row, whereas one that shared the cursor would begin after the expired record.
+// The unqualified name may stand for a tenant's table, so its cursor and its pauses say nothing
+// about the default table. A first sweep begins at the earliest row, whereas one that shared the
+// cursor would begin after the expired record.
 func TestSweepsOfTheQualifiedTableHaveTheirOwnState(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]

@@ -14,7 +14,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// recorder is a connector that records the statements that are sent. A test can make the reply to a statement get lost.
+// recorder is a connector that records the statements that are sent. A test can make the reply to a
+// statement get lost.
 type recorder struct {
 	sqldriver.Connector
 

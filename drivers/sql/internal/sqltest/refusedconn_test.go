@@ -17,7 +17,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// refusing is a connector. While full is set, it returns the error of a server that has too many connections.
+// refusing is a connector. While full is set, it returns the error of a server that has too many
+// connections.
 type refusing struct {
 	sqldriver.Connector
 
@@ -63,7 +64,8 @@ func TestClaimWithALostReplyIsReleasedWhenTheServerAcceptsConnectionsAgain(t *te
 	}
 	p.Handle(nil)
 	server.full.Store(false)
-	// idem releases the claim as soon as the server accepts connections again, perhaps after the call has returned.
+	// idem releases the claim as soon as the server accepts connections again, perhaps after the
+	// call has returned.
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for err = errors.New("not called"); err != nil && ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {

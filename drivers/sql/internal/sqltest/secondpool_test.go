@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// payAndMail runs as many ExactlyOnce functions as the pool has connections. Each makes an AtLeastOnce call while it
-// holds its connection.
+// payAndMail runs as many ExactlyOnce functions as the pool has connections. Each makes an
+// AtLeastOnce call while it holds its connection.
 func payAndMail(t *testing.T, s server, opts ...idemsql.Option) []error {
 	t.Helper()
 	const connections = 4
@@ -101,7 +101,8 @@ func TestCallsInsideATransactionUseTheSecondPool(t *testing.T) {
 	})
 }
 
-// A nested call that can't join its caller's transaction runs on the second pool, where its queries must work as usual.
+// A nested call that can't join its caller's transaction runs on the second pool, where its queries
+// must work as usual.
 func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]

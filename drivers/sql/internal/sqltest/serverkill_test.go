@@ -40,8 +40,8 @@ func TestOnAPrivateServer(t *testing.T) {
 	})
 }
 
-// own creates a table on a private server. The table need not be dropped, because the whole server is removed after the
-// test.
+// own creates a table on a private server. The table need not be dropped, because the whole server
+// is removed after the test.
 func (s server) own(t *testing.T, p *testenv.Private) *testStore {
 	t.Helper()
 	b := s.openTable(t, p.DSN, "own")
@@ -50,8 +50,8 @@ func (s server) own(t *testing.T, p *testenv.Private) *testStore {
 	return b
 }
 
-// replaysWriteNothing checks that replays write nothing to the server's log. On MySQL and
-// MariaDB, it leaves out replays of ExactlyOnce calls, which write a few bytes.
+// replaysWriteNothing checks that replays write nothing to the server's log. On MySQL and MariaDB,
+// it leaves out replays of ExactlyOnce calls, which write a few bytes.
 func replaysWriteNothing(t *testing.T, s server, b *testStore) {
 	t.Helper()
 	p := claimOf("replayed")
@@ -82,7 +82,8 @@ func replaysWriteNothing(t *testing.T, s server, b *testStore) {
 		return n
 	}
 	replay(200)
-	// The server also writes without being asked. So look for ten replays during which it wrote nothing.
+	// The server also writes without being asked. So look for ten replays during which it wrote
+	// nothing.
 	var window int64 = -1
 	for tries := 0; tries < 1000 && window != 0; tries++ {
 		before := written()
@@ -94,8 +95,8 @@ func replaysWriteNothing(t *testing.T, s server, b *testStore) {
 	}
 }
 
-// refusedCommit makes the server refuse a COMMIT. The effect of that transaction must not be committed later, when its
-// connection is used again.
+// refusedCommit makes the server refuse a COMMIT. The effect of that transaction must not be
+// committed later, when its connection is used again.
 func refusedCommit(t *testing.T, s server, b *testStore) {
 	t.Helper()
 	// This user cannot write while the server is read-only.
@@ -119,7 +120,8 @@ func refusedCommit(t *testing.T, s server, b *testStore) {
 	}
 }
 
-// largeOutcomes stores outcomes, some of which are larger than the maximum packet size of the server.
+// largeOutcomes stores outcomes, some of which are larger than the maximum packet size of the
+// server.
 func largeOutcomes(t *testing.T, b *testStore) {
 	t.Helper()
 	for _, size := range []int{1 << 20, 17 << 20, 65 << 20} {

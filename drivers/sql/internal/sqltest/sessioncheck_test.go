@@ -46,7 +46,8 @@ func (s server) inNewDatabase(t *testing.T) *testStore {
 	return b
 }
 
-// questionWarning returns what Verify says of a server that does not show what it is running, or "".
+// questionWarning returns what Verify says of a server that does not show what it is running, or
+// "".
 func questionWarning(b *testStore) string {
 	b.t.Helper()
 	warnings, err := verify(b.Store)
@@ -97,7 +98,8 @@ func TestVerifyWarnsOfAProxyThatHidesTheSessionsOfMySQL(t *testing.T) {
 	}
 }
 
-// inLogin is a part of the first message of a connection to PostgreSQL. The name of the user follows.
+// inLogin is a part of the first message of a connection to PostgreSQL. The name of the user
+// follows.
 var inLogin = []byte("user\x00")
 
 func TestServerIsAskedThroughThePoolBeforeAnyLogin(t *testing.T) {
@@ -161,7 +163,8 @@ func TestTransactionWhoseRequestHasArrivedInPartIsEnded(t *testing.T) {
 	direct := s.open(t)
 	b, p := s.through(t, direct)
 
-	// The server gets the text of a statement, and then a message that is shorter than its header says.
+	// The server gets the text of a statement, and then a message that is shorter than its header
+	// says.
 	var torn atomic.Bool
 	tear := func(m faults.Message) faults.Fault {
 		if m.Direction == faults.ToServer && m.Data[0] == 'P' && !torn.Swap(true) {
@@ -215,7 +218,8 @@ func TestSlowCommitIsFoundFromAnotherDatabase(t *testing.T) {
 	}
 }
 
-// Under track_activities=off, the server hides its statements, so the store recognizes its own by the table that they lock.
+// Under track_activities=off, the server hides its statements, so the store recognizes its own by
+// the table that they lock.
 func TestWaitingCallIsFoundBesideATableWithTheSameName(t *testing.T) {
 	t.Parallel()
 	own, onPath := newSchema(t), newSchema(t)

@@ -33,7 +33,8 @@ func TestExactlyOnceFunctionRunsOnceAlthoughItsOutcomeExpiresBeforeTheCommitIsCo
 	})
 }
 
-// A function can commit its transaction by accident: MySQL commits implicitly before statements such as ALTER TABLE.
+// A function can commit its transaction by accident: MySQL commits implicitly before statements
+// such as ALTER TABLE.
 func TestFunctionWhoseTransactionWasCommittedDoesNotRunAgain(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {

@@ -21,7 +21,8 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 	b := setupAt(t, a.path) // half of the writers use another store, as another process would do
 	done := a.mustTransact(claimOf("before"))
 
-	// Each writer holds the lock until a replay returns, so a replay that waited for the lock would fail.
+	// Each writer holds the lock until a replay returns, so a replay that waited for the lock would
+	// fail.
 	writeAndReplay := func(ctx context.Context, id string) error {
 		if err := effect(id)(ctx); err != nil {
 			return err
@@ -33,7 +34,8 @@ func TestReplaysDoNotWaitForWriters(t *testing.T) {
 		return err
 	}
 
-	// SQLite's lock isn't fair. Without rounds, one store could keep it until the other's writers time out.
+	// SQLite's lock isn't fair. Without rounds, one store could keep it until the other's writers
+	// time out.
 	for round := range calls {
 		var wg sync.WaitGroup
 		for w := range writers {

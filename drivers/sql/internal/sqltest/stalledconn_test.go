@@ -11,8 +11,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// TestCallReturnsWhileItsConnectionIsStalled stalls the connection at each message of a call, and cancels the context
-// of the call. The connection stays stalled until the call has returned.
+// TestCallReturnsWhileItsConnectionIsStalled stalls the connection at each message of a call, and
+// cancels the context of the call. The connection stays stalled until the call has returned.
 func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
@@ -40,8 +40,8 @@ func TestCallReturnsWhileItsConnectionIsStalled(t *testing.T) {
 	})
 }
 
-// stallAt makes a call, and stalls the connection at message n to the server. It returns false if the call sends fewer
-// messages.
+// stallAt makes a call, and stalls the connection at message n to the server. It returns false if
+// the call sends fewer messages.
 func stallAt(t *testing.T, c *brokenConnFixture, b *testStore, p *faults.Proxy, op *idem.Operation, n int) (hit bool) {
 	t.Helper()
 	p.Handle(nil)

@@ -14,7 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// dying is the store of a process that dies. When dead is set, the database gets no more outcomes and releases.
+// dying is the store of a process that dies. When dead is set, the database gets no more outcomes
+// and releases.
 type dying struct {
 	*idemsql.Store
 

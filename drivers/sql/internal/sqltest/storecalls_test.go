@@ -253,7 +253,8 @@ var storeCalls = map[string]struct {
 	}},
 }
 
-// addWorkForAPurge leaves a step and an outcome to remove, and a step and an outcome that must stay.
+// addWorkForAPurge leaves a step and an outcome to remove, and a step and an outcome that must
+// stay.
 func (b *testStore) addWorkForAPurge(p driver.ClaimParams) {
 	b.t.Helper()
 	b.completeWithStep(p)

@@ -8,8 +8,8 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// A function can return while a call that it made still runs, for example if it starts several goroutines and returns
-// as soon as one fails.
+// A function can return while a call that it made still runs, for example if it starts several
+// goroutines and returns as soon as one fails.
 func TestCallThatOutlivesItsTransactionIsRolledBack(t *testing.T) {
 	t.Parallel()
 	everywhere(t, func(t *testing.T, b *testStore) {

@@ -19,8 +19,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// sweptKinds has the purge_at of each kind of row that has been due since 1970. A sweep deletes a link or a reminder that
-// names no key.
+// sweptKinds has the purge_at of each kind of row that has been due since 1970. A sweep deletes a
+// link or a reminder that names no key.
 var sweptKinds = map[string]int64{"records": 0, "steps": 4e18, "tombstones": 5e18}
 
 // sweepsToLookBack is the number of sweeps of which one begins with the earliest row.
@@ -50,7 +50,8 @@ type sweepTrial struct {
 	stalled  bool // a claim has taken so long that sweeps may have paused
 }
 
-// trySweeps runs a test. If it fails after the machine has stalled, it runs it again, up to ten times.
+// trySweeps runs a test. If it fails after the machine has stalled, it runs it again, up to ten
+// times.
 func trySweeps(t *testing.T, test func(*sweepTrial)) {
 	t.Helper()
 	for try := 1; ; try++ {
@@ -204,9 +205,9 @@ func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 	})
 }
 
-// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts them.
-// They poll for the test's lock, because the store would stop a statement that waits for one. The
-// server releases that lock even if the test times out or is killed, when no cleanup runs.
+// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts
+// them. They poll for the test's lock, because the store would stop a statement that waits for one.
+// The server releases that lock even if the test times out or is killed, when no cleanup runs.
 func (b *testStore) holdDeletions(t *testing.T) (count func() int) {
 	t.Helper()
 	b.db.MustExec(strings.ReplaceAll(`

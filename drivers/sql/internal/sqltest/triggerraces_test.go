@@ -13,7 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// A transaction that enqueued the same job keeps the key's named lock for a moment after it rolls back.
+// A transaction that enqueued the same job keeps the key's named lock for a moment after it rolls
+// back.
 func TestJobIsStoredDespiteATriggerAndACompetitorsLock(t *testing.T) {
 	t.Parallel()
 	withEachRowCount(t, func(t *testing.T, s server) {
@@ -37,7 +38,8 @@ func TestJobIsStoredDespiteATriggerAndACompetitorsLock(t *testing.T) {
 	})
 }
 
-// An online schema change adds its triggers one at a time, and each of them waits for the open transactions.
+// An online schema change adds its triggers one at a time, and each of them waits for the open
+// transactions.
 func TestStatementPreparedDuringCreateTriggerDoesNotKeepFailing(t *testing.T) {
 	t.Parallel()
 	s := servers["mariadb"]

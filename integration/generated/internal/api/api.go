@@ -1,5 +1,6 @@
-// Package api imitates how the strict servers of oapi-codegen and ogen register routes, call middleware, and
-// write responses. The real generators write a package for one router, whereas this one serves them all.
+// Package api imitates how the strict servers of oapi-codegen and ogen register routes, call
+// middleware, and write responses. The real generators write a package for one router, whereas this
+// one serves them all.
 //
 // The API has two operations. createPayment calls a [Service], and createQuote always succeeds.
 package api
@@ -39,7 +40,8 @@ func Handler(service Service) http.Handler {
 	return HandlerWithOptions(service, StdHTTPServerOptions{})
 }
 
-// HandlerWithOptions returns a server that wraps the handler in its middleware anew for each request.
+// HandlerWithOptions returns a server that wraps the handler in its middleware anew for each
+// request.
 func HandlerWithOptions(service Service, options StdHTTPServerOptions) http.Handler {
 	router := options.BaseRouter
 	if router == nil {

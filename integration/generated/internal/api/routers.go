@@ -16,7 +16,8 @@ const (
 	quotesRoute   = "/quotes"
 )
 
-// RegisterHandlersOptions combines the options that oapi-codegen generates for the different routers.
+// RegisterHandlersOptions combines the options that oapi-codegen generates for the different
+// routers.
 type RegisterHandlersOptions struct {
 	GinMiddlewares            []gin.HandlerFunc
 	OperationMiddlewares      map[string][]echo4.MiddlewareFunc

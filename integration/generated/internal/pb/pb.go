@@ -1,5 +1,5 @@
-// Package pb imitates the code that protoc and grpc-gateway generate for a service with two methods. Charge
-// calls a [PaymentsServer], and Quote always succeeds.
+// Package pb imitates the code that protoc and grpc-gateway generate for a service with two
+// methods. Charge calls a [PaymentsServer], and Quote always succeeds.
 package pb
 
 import (

@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
-// TestSharedKeyCannotBeUsedForAnotherMessageType calls procedures whose requests are all encoded
-// as an empty message.
+// TestSharedKeyCannotBeUsedForAnotherMessageType calls procedures whose requests are all encoded as
+// an empty message.
 func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	t.Parallel()
 	const empty, start = pb.TestService_EmptyCall_FullMethodName, pb.ReconnectService_Start_FullMethodName

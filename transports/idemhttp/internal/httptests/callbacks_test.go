@@ -35,7 +35,8 @@ var bodyUses = map[string]func(*http.Request){
 	},
 }
 
-// callbacksThatCall returns each option whose callback receives a request, with a callback that passes it to use.
+// callbacksThatCall returns each option whose callback receives a request, with a callback that
+// passes it to use.
 func callbacksThatCall(use func(*http.Request)) map[string][]idemhttp.Option {
 	key := func(r *http.Request) (string, error) {
 		use(r)
@@ -68,7 +69,8 @@ func callbacksThatCall(use func(*http.Request)) map[string][]idemhttp.Option {
 	}
 }
 
-// formService reads an amount from the end of a long form, and responds with the amount that each run saw.
+// formService reads an amount from the end of a long form, and responds with the amount that each
+// run saw.
 type formService struct{ http.Handler }
 
 func newFormService(t *testing.T, store driver.Driver, g idem.Guarantee, opts []idemhttp.Option) formService {

@@ -22,7 +22,8 @@ type response struct {
 	contentType, body string
 }
 
-// serve returns a function that posts a body to h, always with the same key and a timeout of 10 seconds.
+// serve returns a function that posts a body to h, always with the same key and a timeout of 10
+// seconds.
 func (f *function) serve(h idemhttp.HandlerFunc) (post func(body string) response) {
 	protect, err := idemhttp.New(f.op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(f.log.Logger()))
 	testenv.Must(f.t, err)

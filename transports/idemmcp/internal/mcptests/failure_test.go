@@ -119,8 +119,8 @@ func TestErrorOfTheProtocolIsReplayed(t *testing.T) {
 	}
 }
 
-// The handler makes another call, which returns no result. The model must not see the error of
-// that call.
+// The handler makes another call, which returns no result. The model must not see the error of that
+// call.
 func TestErrorOfANestedCallIsExplained(t *testing.T) {
 	t.Parallel()
 	for reason, want := range map[error]string{
@@ -139,8 +139,8 @@ func TestErrorOfANestedCallIsExplained(t *testing.T) {
 	}
 }
 
-// The database refuses to commit what the handler has written. The model must not see the error
-// of the database.
+// The database refuses to commit what the handler has written. The model must not see the error of
+// the database.
 func TestRefusedCommitIsAFault(t *testing.T) {
 	t.Parallel()
 	server, runs, op := newServer(), new(counter), sqlite(t)

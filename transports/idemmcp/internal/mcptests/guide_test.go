@@ -121,7 +121,8 @@ func TestAtMostOnceToolOfTheGuidePaysOnlyAfterAConfirmation(t *testing.T) {
 	}
 }
 
-// connectToConfirmingTool serves the guide's handler under AtMostOnce, and connects a client with the protocol version.
+// connectToConfirmingTool serves the guide's handler under AtMostOnce, and connects a client with
+// the protocol version.
 func connectToConfirmingTool(
 	t *testing.T, bank *provider, version string, user func(context.Context, *mcp.ElicitRequest) (*mcp.ElicitResult, error),
 ) *mcp.ClientSession {

@@ -12,7 +12,8 @@ import (
 	"github.com/idem-go/idem/transports/idemmcp"
 )
 
-// The SDK decides: a stored output is replayed if a tool without idem could send it, and as that tool would.
+// The SDK decides: a stored output is replayed if a tool without idem could send it, and as that
+// tool would.
 func TestStoredOutputIsReplayedIfItStillFitsTheSchema(t *testing.T) {
 	t.Parallel()
 	outputs := []string{

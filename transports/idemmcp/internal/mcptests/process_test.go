@@ -58,8 +58,8 @@ func TestConcurrentDuplicateIsToldToCallAgain(t *testing.T) {
 	}
 }
 
-// The server is killed after the effect of a payment and before its outcome is stored. A new
-// server gets the retry.
+// The server is killed after the effect of a payment and before its outcome is stored. A new server
+// gets the retry.
 func TestRetryAfterTheServerWasKilled(t *testing.T) {
 	t.Parallel()
 	for _, transport := range transports {

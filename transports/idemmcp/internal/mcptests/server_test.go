@@ -132,7 +132,8 @@ func (s *paymentServer) start(t *testing.T) *mcp.ClientSession {
 	address, err := bufio.NewReader(out).ReadString('\n')
 	testenv.Must(t, err)
 
-	// Tests kill this server and start the next one on another port, so reconnecting would only delay the error.
+	// Tests kill this server and start the next one on another port, so reconnecting would only
+	// delay the error.
 	transport := overHTTP("http://" + strings.TrimSpace(address))
 	transport.MaxRetries = -1
 	return connect(t, transport)

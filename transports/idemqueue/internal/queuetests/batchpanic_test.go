@@ -35,7 +35,8 @@ func TestGoexitInABatchIsNotLoggedAsAPanic(t *testing.T) {
 	log.WantLines(t, 0, "function panicked")
 }
 
-// handleBatchOfOne runs a handler that never returns, and reports what idem logged and what its caller recovered.
+// handleBatchOfOne runs a handler that never returns, and reports what idem logged and what its
+// caller recovered.
 func handleBatchOfOne(t *testing.T, fn func(context.Context, int64) error, message int64) (log *testenv.Log, recovered any) {
 	t.Helper()
 	log = new(testenv.Log)

@@ -27,7 +27,8 @@ type message struct {
 
 func keyOf(m message) (string, error) { return m.Header, nil }
 
-// brokenIsStorable makes errBroken a failure that an operation can store. idem.Permanent would also make it a dead letter.
+// brokenIsStorable makes errBroken a failure that an operation can store. idem.Permanent would also
+// make it a dead letter.
 var brokenIsStorable = idem.WithClassifier(func(err error) idem.FailureKind {
 	if errors.Is(err, errBroken) {
 		return idem.KindDomain

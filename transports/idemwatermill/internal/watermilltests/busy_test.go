@@ -15,7 +15,8 @@ import (
 	"github.com/idem-go/idem/transports/idemwatermill"
 )
 
-// Watermill redelivers immediately, so the duplicate has to wait in the middleware, however many keys its handler has.
+// Watermill redelivers immediately, so the duplicate has to wait in the middleware, however many
+// keys its handler has.
 func TestDuplicateOfABatchNeedsOneDelivery(t *testing.T) {
 	t.Parallel()
 	for _, keys := range []int{1, 12, 60} {

@@ -21,8 +21,9 @@ import (
 	"github.com/idem-go/idem/transports/idemwatermill"
 )
 
-// deliverBehindInstantAck sends one order through a router, and returns the error from the given middleware. That
-// middleware starts once the subscriber reacts to the Ack, which is sooner than a real store would respond.
+// deliverBehindInstantAck sends one order through a router, and returns the error from the given
+// middleware. That middleware starts once the subscriber reacts to the Ack, which is sooner than a
+// real store would respond.
 func deliverBehindInstantAck(t *testing.T, handle message.NoPublishHandlerFunc, inner ...message.HandlerMiddleware) error {
 	t.Helper()
 	bus := gochannel.NewGoChannel(gochannel.Config{}, watermill.NopLogger{})

@@ -28,7 +28,8 @@ type service struct {
 	store *idempgx.Store
 }
 
-// newService returns a service on an empty schema, whose connections prepare insert under the name "pay".
+// newService returns a service on an empty schema, whose connections prepare insert under the name
+// "pay".
 func newService(t *testing.T) service {
 	t.Helper()
 	ctx, schema := context.WithoutCancel(t.Context()), testenv.UniqueName()

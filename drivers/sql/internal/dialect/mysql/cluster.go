@@ -7,8 +7,8 @@ import (
 )
 
 // clusterSyncSetting makes a node in a multi-primary cluster catch up with the others before each
-// statement. Behind a load balancer, a completion could otherwise reach a node that hasn't seen the claim,
-// and the function would run again. It returns nil if the session needs no change.
+// statement. Behind a load balancer, a completion could otherwise reach a node that hasn't seen the
+// claim, and the function would run again. It returns nil if the session needs no change.
 func clusterSyncSetting(variables map[string]string) *sqlconn.Setting {
 	const (
 		galera     = "SET SESSION wsrep_sync_wait = "

@@ -9,9 +9,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 )
 
-// autocommitGuard protects a function by turning autocommit off. If a deadlock ends the transaction, the
-// next statement then begins a new one, which idem rolls back. The guard also releases the keys' named
-// locks.
+// autocommitGuard protects a function by turning autocommit off. If a deadlock ends the
+// transaction, the next statement then begins a new one, which idem rolls back. The guard also
+// releases the keys' named locks.
 type autocommitGuard struct{}
 
 func (autocommitGuard) Start(context.Context, *sqlx.Conn) error { return nil }
@@ -33,15 +33,15 @@ func (autocommitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	return err
 }
 
-// rollbackErrorCodes are the errors that can roll back a whole transaction on MySQL and MariaDB. In order,
-// they're for snapshot isolation, a lock wait timeout, too many locks, a deadlock, NOWAIT, and (the last
-// two) a Group Replication conflict.
+// rollbackErrorCodes are the errors that can roll back a whole transaction on MySQL and MariaDB. In
+// order, they're for snapshot isolation, a lock wait timeout, too many locks, a deadlock, NOWAIT,
+// and (the last two) a Group Replication conflict.
 var rollbackErrorCodes = []int{1020, 1205, 1206, 1213, 3572, 1180, 3101}
 
 const noSuchSavepointCode = 1305
 
-// wroteAfterRollback reports whether the connection ran another statement after the one that caused a
-// rollback. If it didn't, SHOW ERRORS still lists that statement's error.
+// wroteAfterRollback reports whether the connection ran another statement after the one that caused
+// a rollback. If it didn't, SHOW ERRORS still lists that statement's error.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, afterSavepointRollback bool) bool {
 	wrote := true
 	err := tx.Query(ctx, "SHOW ERRORS", nil, func(scan func(...any) error) error {

@@ -45,7 +45,8 @@ func semisynchronousRisks(variables map[string]string, replicas int) (warnings [
 	return warnings
 }
 
-// countReplicas counts the connected replicas. It finds none unless the user has the PROCESS privilege.
+// countReplicas counts the connected replicas. It finds none unless the user has the PROCESS
+// privilege.
 func countReplicas(ctx context.Context, conn *sql.Conn) (replicas int) {
 	processes, _ := listProcesses(ctx, conn) // some servers hide the list
 	for _, p := range processes {

@@ -10,8 +10,9 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 )
 
-// checkStandbys warns about standbys that are disconnected or could be missing acknowledged writes. Only
-// members of pg_monitor can see which standbys are synchronous, so it infers that from their names.
+// checkStandbys warns about standbys that are disconnected or could be missing acknowledged writes.
+// Only members of pg_monitor can see which standbys are synchronous, so it infers that from their
+// names.
 func checkStandbys(ctx context.Context, v *dialect.Verification) error {
 	var setting, commit string
 	err := v.Conn.QueryRowContext(ctx,

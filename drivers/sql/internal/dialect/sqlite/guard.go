@@ -68,9 +68,9 @@ func (g *commitGuard) Stop(ctx context.Context, c *sqlx.Conn) error {
 	})
 }
 
-// findRegisterCommitHook finds the RegisterCommitHook method on conn or a connection that it wraps. It uses
-// reflection because this package imports no Go driver, and the hook's type varies: func() int32 for
-// modernc.org/sqlite, and func() int for mattn/go-sqlite3.
+// findRegisterCommitHook finds the RegisterCommitHook method on conn or a connection that it wraps.
+// It uses reflection because this package imports no Go driver, and the hook's type varies: func()
+// int32 for modernc.org/sqlite, and func() int for mattn/go-sqlite3.
 func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	for range sqlconn.MaxWrappers {
 		if conn == nil {
@@ -86,8 +86,8 @@ func findRegisterCommitHook(conn any) (register reflect.Value, ok bool) {
 	return register, false
 }
 
-// wroteAfterRollback checks whether the connection's last write changed a row. The write that causes a
-// rollback changes none, so any change must come from a later one.
+// wroteAfterRollback checks whether the connection's last write changed a row. The write that
+// causes a rollback changes none, so any change must come from a later one.
 func wroteAfterRollback(ctx context.Context, tx sqlconn.Tx, _ bool) bool {
 	found := false
 	err := tx.Query(ctx, "SELECT changes() > 0", nil, func(scan func(...any) error) error { return scan(&found) })
