@@ -2,7 +2,7 @@ module github.com/idem-go/idem/codec/protobuf
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270104113017-070ff16b0ac9
+require github.com/idem-go/idem v0.0.0-20270104162255-9e30541a9e2a
 
 require google.golang.org/protobuf v1.33.0
 
