@@ -83,6 +83,17 @@ func (w *world) chargeWithoutJob() {
 	testenv.WantMessage(w.t, err, errNoReply.Error())
 }
 
+// keepJobBusyForTwoAttempts makes the job wait for an attempt that fails just before its timeout,
+// and then hang in its own. A click races its job to charge first, so that attempt begins earlier.
+func (w *world) keepJobBusyForTwoAttempts() {
+	w.bank.set(func(b *bank) { b.losesReplies, b.lossDelay, b.delay = 1, timeout-time.Second, time.Hour })
+	r := w.replica
+	go func() { _, _ = chargeOrder(w.t.Context(), r.payments, r.charge, anns) }()
+	synctest.Wait()
+	go w.closeTabAfter(time.Second / 2)
+	time.Sleep(time.Second)
+}
+
 func editAfter(d time.Duration) func(*world) {
 	return func(w *world) { w.loseReply(anns, d); time.Sleep(d); w.click(edited) }
 }
@@ -209,16 +220,12 @@ var scenarios = []struct {
 		w.click(edited)
 	}, "told [pending], charged [900], pending, reported"},
 	{"shutdown while one attempt fails slowly and the next hangs", func(w *world) {
-		w.bank.set(func(b *bank) { b.losesReplies, b.lossDelay, b.delay = 1, timeout-time.Second, time.Hour })
-		go w.closeTabAfter(time.Minute)
-		time.Sleep(time.Second)
+		w.keepJobBusyForTwoAttempts()
 		w.restartAfter(time.Minute)
 		w.bank.set(func(b *bank) { b.delay = 0 })
 	}, "told [], charged [900], paid"},
 	{"killed 30 seconds into a shutdown that needs longer", func(w *world) {
-		w.bank.set(func(b *bank) { b.losesReplies, b.lossDelay, b.delay = 1, timeout-time.Second, time.Hour })
-		go w.closeTabAfter(time.Minute)
-		time.Sleep(time.Second)
+		w.keepJobBusyForTwoAttempts()
 		w.killWhileDraining(30 * time.Second)
 		w.bank.set(func(b *bank) { b.delay = 0 })
 		w.replica = w.start()
