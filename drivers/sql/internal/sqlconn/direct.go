@@ -90,6 +90,8 @@ func toNamedValues(args []any) []sqldriver.NamedValue {
 }
 
 // assignAll stands in for sql.Rows.Scan, and supports only the types that the store uses.
+//
+//nolint:gosec,nolintlint // the lengths are equal, which gosec doesn't always see
 func assignAll(targets []any, values []sqldriver.Value) (err error) {
 	if len(targets) != len(values) {
 		return fmt.Errorf("row has %d columns, expected %d", len(values), len(targets))

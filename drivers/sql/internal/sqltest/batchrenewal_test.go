@@ -29,8 +29,8 @@ func (b *testStore) renewAtOnce(claims []driver.ClaimParams, lease time.Duration
 // leaseLengths returns the time from each running key's claim until its lease ends.
 func (b *testStore) leaseLengths() map[string]time.Duration {
 	var rows []struct {
-		ID     []byte
-		Micros int64
+		ID     []byte `db:"id"`
+		Micros int64  `db:"micros"`
 	}
 	testenv.Must(b.t, b.db.Select(&rows, "SELECT id, lease_end - claimed_at AS micros FROM "+b.table+" WHERE lease_end IS NOT NULL"))
 	lengths := map[string]time.Duration{}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -286,7 +287,7 @@ func TestStalledBatchChangesTheLockTimeoutOnlyForSeveralMembers(t *testing.T) {
 			before := countSettings()
 			unblock := blockages["the application's own query"](t, b)
 			var calls sync.WaitGroup
-			calls.Go(func() { atOnce(members(fmt.Sprint(size))[:size], b.claimNew) })
+			calls.Go(func() { atOnce(members(strconv.Itoa(size))[:size], b.claimNew) })
 			time.Sleep(2 * batch.Stall)
 			unblock()
 			calls.Wait()
@@ -345,7 +346,7 @@ func TestOpenEnlistedTransactionsDoNotKeepRenewalsOutOfTheirBatch(t *testing.T) 
 					whileOpen = untilAfterOneRenewal
 				}
 				calls.Go(func() {
-					if err := idem.Do(t.Context(), fmt.Sprint(i), func(ctx context.Context) error { return pay(ctx, whileOpen) }, idem.On(op)); err != nil {
+					if err := idem.Do(t.Context(), strconv.Itoa(i), func(ctx context.Context) error { return pay(ctx, whileOpen) }, idem.On(op)); err != nil {
 						t.Error(err)
 					}
 				})
