@@ -151,3 +151,11 @@ func TestOtherClientsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterClientIsAcceptedWithoutContactingAServer(t *testing.T) {
+	t.Parallel()
+	client := dial(t, &redis.UniversalOptions{Addrs: []string{testenv.Nobody}, IsClusterMode: true})
+	if _, err := idemgoredis.New(client); err != nil {
+		t.Errorf("got %v, want a store", err)
+	}
+}
