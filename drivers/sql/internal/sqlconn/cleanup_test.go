@@ -2,6 +2,7 @@ package sqlconn
 
 import (
 	"context"
+	"database/sql"
 	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/internal/testenv"
@@ -359,4 +362,174 @@ func TestConnectionIsReusedOnlyAfterItsSettingIsRestored(t *testing.T) {
 			s.wantAtRest(pool, c.open)
 		})
 	}
+}
+
+func TestConnectionWithoutASettingIsKeptEvenIfItsCallerLeft(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := s.newPool(1)
+		conn := s.borrow(pool)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+
+		testenv.Must(t, conn.ApplySetting(ctx, nil))
+		conn.RestoreAndRelease(ctx, nil)
+		s.wantAtRest(pool, 1)
+	})
+}
+
+// stalledRollbackConn receives no reply to ROLLBACK, and gives up when BEGIN's context is done.
+type stalledRollbackConn struct{ *fakeConn }
+
+func (stalledRollbackConn) BeginTx(ctx context.Context, _ sqldriver.TxOptions) (sqldriver.Tx, error) {
+	return stalledTx{ctx: ctx}, nil
+}
+
+type stalledTx struct {
+	sqldriver.Tx
+
+	ctx context.Context
+}
+
+func (tx stalledTx) Rollback() error { return (&slowRequest{delay: time.Hour}).send(tx.ctx) }
+
+func TestDiscardedConnectionIsReleasedWithoutWaitingForTheServer(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		config := s.config(1)
+		config.DB = sqlx.NewDb(sql.OpenDB(wrappingConnector{s, func(c *fakeConn) sqldriver.Conn { return stalledRollbackConn{c} }}), "")
+		defer config.DB.Close()
+		pool := NewPool(config)
+		conn := s.borrow(pool)
+		testenv.Must(t, testenv.ErrorOf(conn.Begin(t.Context(), nil)))
+		s.set(serverState{deadBelow: 1})
+
+		began := time.Now()
+		conn.Discard()
+		conn.RestoreAndRelease(t.Context(), &Setting{Off: "SET x = 0"})
+		if waited := time.Since(began); waited != 0 {
+			t.Errorf("the release took %v, want no wait", waited)
+		}
+		s.wantAtRest(pool, 0)
+	})
+}
+
+func TestAbandonedRequestThatEndsInTimeIsNotLogged(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := s.newPool(1)
+		conn := s.borrow(pool)
+		wantError(t, conn.Do(impatient(t), func(context.Context) error {
+			time.Sleep(wait.ReplyTimeout / 2)
+			return nil
+		}), context.DeadlineExceeded)
+		conn.Release()
+		s.wantAtRest(pool, 0)
+		s.log.WantLines(t, 0)
+	})
+}
+
+func TestStuckExtraConnectionIsNotReportedAsOccupyingThePool(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := newPool(s.config(1))
+		conn := s.borrow(pool)
+		wantError(t, conn.DoAutocommit(impatient(t), func(context.Context) error {
+			time.Sleep(2 * wait.ReplyTimeout)
+			return nil
+		}), context.DeadlineExceeded)
+		conn.Release()
+		s.wantAtRest(pool, 0)
+		s.log.WantLines(t, 0)
+	})
+}
+
+func TestFinishedRequestLeavesNoTimerRunning(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(1))
+		defer conn.Release()
+		r := conn.startRequest(kindAutocommit, time.Hour, failWith(nil))
+		<-r.done
+		if wasRunning := r.hangTimer.Stop(); wasRunning {
+			t.Error("the request's timer is still running")
+		}
+	})
+}
+
+// panicInClient sends a request that panics after calling before.
+func panicInClient(t *testing.T, conn *Conn, before func()) {
+	t.Helper()
+	defer func() {
+		if got := recover(); got != "bug" {
+			t.Errorf("got the panic %v, want the client's", got)
+		}
+	}()
+	_ = conn.DoAutocommit(t.Context(), func(context.Context) error {
+		before()
+		panic("bug")
+	})
+}
+
+func TestConnectionOnWhichTheClientPanickedIsNotLentAgain(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := s.newPool(1)
+		conn := s.borrow(pool)
+		panicInClient(t, conn, func() {})
+		conn.Release()
+		settle()
+		if idle := pool.Stats().Idle; idle != 0 {
+			t.Errorf("%d connections are idle, want none", idle)
+		}
+	})
+}
+
+func TestNativeConnectionIsGivenBackAfterAPanic(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		native := &fakeNativePool{stats: fullStats}
+		conn := s.borrow(native.poolOn(s))
+		panicInClient(t, conn, func() {})
+		conn.Release()
+		settle()
+		if released := native.released.Load(); released != 1 {
+			t.Errorf("got %d releases, want 1", released)
+		}
+	})
+}
+
+// This test can't use a bubble, whose clock stands still while a goroutine waits for a mutex.
+func TestPanicThatLeavesAConnectionLockedStillClosesItAndFreesItsSlot(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	open, markClosed := context.WithCancel(ctx)
+	defer markClosed()
+	db := sqlx.NewDb(openInstantDB(t, markClosed), "")
+	db.SetMaxOpenConns(1)
+	pool := newPool(Config{DB: db, Server: unaskedServer{}})
+	conn, err := pool.Borrow(ctx)
+	testenv.Must(t, err)
+
+	// database/sql can't close a connection until its transaction ends, which here takes until the
+	// end of the test.
+	panicInClient(t, conn, func() {
+		if _, err := conn.SQL().BeginTx(t.Context(), nil); err != nil {
+			t.Error(err)
+		}
+	})
+	conn.Release()
+
+	wantError(t, hang(open), context.Canceled)
+	slot, err := pool.Reserve(ctx)
+	testenv.Must(t, err)
+	slot.Release()
 }

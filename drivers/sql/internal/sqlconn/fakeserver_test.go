@@ -26,7 +26,7 @@ type fakeServer struct {
 	mu    sync.Mutex
 	state serverState
 
-	dials, open, samples, prepared atomic.Int64
+	dials, open, samples, prepared, sentAsText atomic.Int64
 }
 
 // serverState determines how a [fakeServer] responds. With the zero value, it's healthy and idle.
@@ -176,6 +176,7 @@ type fakeConn struct {
 }
 
 func (c *fakeConn) ExecContext(ctx context.Context, _ string, _ []sqldriver.NamedValue) (sqldriver.Result, error) {
+	c.server.sentAsText.Add(1)
 	if c.number < c.server.get().deadBelow {
 		return nil, hang(ctx)
 	}

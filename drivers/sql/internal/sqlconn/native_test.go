@@ -148,3 +148,72 @@ func TestClosedPoolEndsAnAbandonedHandshake(t *testing.T) {
 		}
 	})
 }
+
+// By then, the connection may belong to another borrower.
+func TestClosedPoolDoesNotDetachAConnectionThatWasReleasedDuringTheCheck(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		native := &fakeNativePool{stats: fullStats}
+		pool := native.poolOn(s)
+		conn := s.borrow(pool)
+		testenv.Must(t, pool.config.DB.Close())
+
+		wantError(t, conn.DoAutocommit(impatient(t), (&slowRequest{delay: sessionSampleInterval / 2}).send), context.DeadlineExceeded)
+		conn.Release()
+		settle()
+		if released, detached := native.released.Load(), native.detached.Load(); released != 1 || detached != 0 {
+			t.Errorf("got %d releases and %d detachments, want 1 and none", released, detached)
+		}
+	})
+}
+
+func TestSecondPoolOfANativeStoreHasItsOwnConnections(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		second := new(fakeNativePool).poolOn(s).AddSecondPool(s.openDB(1))
+		s.borrow(second).Release()
+		s.wantAtRest(second, 1)
+	})
+}
+
+// refusingClient is a native pool or connection on which BEGIN fails with err.
+type refusingClient struct {
+	statements Statements
+	err        error
+}
+
+func (c refusingClient) Begin(context.Context, *sql.TxOptions) (Tx, error) { return nil, c.err }
+func (c refusingClient) Statements() Statements                            { return c.statements }
+
+func TestTransactionBeginsOnWhatWasBorrowed(t *testing.T) {
+	t.Parallel()
+	const errOfPool, errOfConn = stateError("pool"), stateError("connection")
+	lend := func(context.Context) (NativeConn, error) {
+		return NativeConn{Client: refusingClient{err: errOfConn}}, nil
+	}
+	for name, c := range map[string]struct {
+		native Native
+		want   error
+	}{
+		"a native connection":       {Native{Pool: refusingClient{err: errOfPool}, Lend: lend}, errOfConn},
+		"a slot in a native pool":   {Native{Pool: refusingClient{statements: sqlRunner{}, err: errOfPool}}, errOfPool},
+		"a database/sql connection": {Native{Pool: refusingClient{err: errOfPool}}, nil},
+	} {
+		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
+			t.Helper()
+			config := s.config(1)
+			c.native.Stats = config.DB.Stats
+			config.Native = &c.native
+			conn := s.borrow(NewPool(config))
+			defer conn.Release()
+
+			tx, err := conn.Begin(t.Context(), nil)
+			wantError(t, err, c.want)
+			if tx != nil {
+				testenv.Must(t, tx.Rollback(t.Context()))
+			}
+		})
+	}
+}

@@ -79,3 +79,18 @@ func TestPanicOfTheClientIsNotHiddenWhenAConnectionIsDiscarded(t *testing.T) {
 	}()
 	discardConn(conn)
 }
+
+// A zero sql.Conn is what Raw sees if it loses the race with a rollback: it's open, but has no
+// connection.
+func TestConnectionThatWasJustClosedByARollbackIsLeftAlone(t *testing.T) {
+	t.Parallel()
+	defer func() {
+		if got := recover(); got != nil {
+			t.Errorf("got the panic %v, want none", got)
+		}
+	}()
+	withDriverConn(new(sql.Conn), func(conn any) error {
+		t.Errorf("got the connection %v, want no call", conn)
+		return nil
+	})
+}

@@ -21,6 +21,7 @@ type scriptedQuery struct {
 
 	values                      []sqldriver.Value
 	queryErr, nextErr, closeErr error
+	hasSecondResult             bool // database/sql then leaves it to the caller to close the rows
 	openRows                    int
 }
 
@@ -69,6 +70,9 @@ func (r *scriptedRows) Next(row []sqldriver.Value) error {
 	return io.EOF
 }
 
+func (r *scriptedRows) HasNextResultSet() bool { return r.query.hasSecondResult }
+func (*scriptedRows) NextResultSet() error     { return io.EOF }
+
 func (r *scriptedRows) Close() error {
 	r.query.openRows--
 	return r.query.closeErr
@@ -101,11 +105,12 @@ func TestQueryReportsEveryFailureAndClosesItsRows(t *testing.T) {
 		want  []int64
 		fails bool
 	}{
-		"no failure":           {scriptedQuery{values: both}, []int64{1, 2}, false},
-		"a rejected query":     {scriptedQuery{queryErr: errUnreachable}, nil, true},
-		"an interrupted reply": {scriptedQuery{values: both, nextErr: fmt.Errorf("read: %w", io.EOF)}, []int64{1, 2}, true},
-		"a failed commit":      {scriptedQuery{values: both, closeErr: errUnreachable}, []int64{1, 2}, true},
-		"an unreadable value":  {scriptedQuery{values: []sqldriver.Value{"x", int64(2)}}, nil, true},
+		"no failure":             {scriptedQuery{values: both}, []int64{1, 2}, false},
+		"a rejected query":       {scriptedQuery{queryErr: errUnreachable}, nil, true},
+		"an interrupted reply":   {scriptedQuery{values: both, nextErr: fmt.Errorf("read: %w", io.EOF)}, []int64{1, 2}, true},
+		"a failed commit":        {scriptedQuery{values: both, closeErr: errUnreachable}, []int64{1, 2}, true},
+		"a failed second result": {scriptedQuery{hasSecondResult: true, closeErr: errUnreachable}, nil, true},
+		"an unreadable value":    {scriptedQuery{values: []sqldriver.Value{"x", int64(2)}}, nil, true},
 	} {
 		for way, runner := range c.query.runners(t) {
 			var got []int64
@@ -208,6 +213,9 @@ func TestStatementIsPreparedOncePerConnectionUnlessThatIsUnwanted(t *testing.T) 
 			if got := s.prepared.Load(); got != c.want {
 				t.Errorf("the statement was prepared %d times, want %d", got, c.want)
 			}
+			if got := s.sentAsText.Load(); c.want > 0 && got != 0 {
+				t.Errorf("the prepared statement was sent as text %d times, want never", got)
+			}
 		})
 	}
 }
@@ -308,4 +316,19 @@ func TestFailedBeginReturnsNoTransaction(t *testing.T) {
 		conn.Release()
 		s.wantAtRest(pool, 0)
 	})
+}
+
+func TestUnpreparedQueryWithPgxCanScanAnyType(t *testing.T) {
+	t.Parallel()
+	db := sqlx.NewDb(sql.OpenDB(&scriptedQuery{values: []sqldriver.Value{"primary"}}), "")
+	defer db.Close()
+	conn, err := newPool(Config{DB: db, Server: unaskedServer{}, Pgx: true}).Borrow(t.Context())
+	testenv.Must(t, err)
+	defer conn.Release()
+
+	var got string
+	err = conn.Statements(false).Query(t.Context(), "", nil, func(scan func(...any) error) error { return scan(&got) })
+	if err != nil || got != "primary" {
+		t.Errorf("got %q and %v, want primary", got, err)
+	}
 }

@@ -135,6 +135,7 @@ func TestHangTimeoutDeterminesWhenAConnectionCountsAsDead(t *testing.T) {
 		"the default":         {kindAutocommit, func(*Conn) {}, 9 * time.Second, ErrSilent},
 		"a handshake":         {kindOpenConn, func(*Conn) {}, 9 * time.Second, nil},
 		"an extended one":     {kindAutocommit, func(c *Conn) { c.ExtendHangTimeout(time.Minute) }, time.Minute, nil},
+		"a replaced one":      {kindAutocommit, func(c *Conn) { c.SetHangTimeout(time.Second) }, 4 * time.Second, ErrSilent},
 		"a wait for the pool": {kindWaitForPool, func(*Conn) {}, time.Hour, nil},
 	} {
 		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
@@ -312,4 +313,151 @@ func TestUsersStatementIsCheckedAgainUntilItsConnectionIsDead(t *testing.T) {
 		settle()
 		wantError(t, conn.Err(), ErrSilent)
 	})
+}
+
+func TestCallerOfARunningStatementStopsWaitingAfterAMinute(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(2))
+		defer conn.Release()
+		s.set(serverState{sessions: runningSinceNow(Session{})})
+		wantError(t, conn.Commit(t.Context(), (&slowRequest{delay: wait.Longest + time.Second}).send), ErrTooLong)
+	})
+}
+
+func TestAbandonedHandshakeStartsNoCheckBeforeItIsOverdue(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(2))
+		wantError(t, conn.doRequest(impatient(t), kindOpenConn, (&slowRequest{delay: wait.ReplyTimeout}).send), context.DeadlineExceeded)
+		conn.Release()
+		settle()
+		if samples := s.samples.Load(); samples != 0 {
+			t.Errorf("got %d samples, want none", samples)
+		}
+	})
+}
+
+func TestCanceledStatementIsNotCheckedAgainWhileItsClientHangs(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(2))
+		s.set(serverState{sessions: runningSinceNow(Session{})})
+		wantError(t, conn.Do(impatient(t), func(context.Context) error {
+			time.Sleep(wait.Longest / 2)
+			return nil
+		}), context.DeadlineExceeded)
+		conn.Release()
+		settle()
+		if samples := s.samples.Load(); samples != 2 {
+			t.Errorf("got %d samples, want the two of a single check", samples)
+		}
+	})
+}
+
+func TestReplyDuringTheWatchdogsPauseEndsItsChecks(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(1))
+		defer conn.Release()
+		s.set(serverState{dialErr: errTooManyConnections})
+
+		testenv.Must(t, conn.Commit(t.Context(), (&slowRequest{delay: wait.ReplyTimeout * 3 / 2}).send))
+		settle()
+		if extra := s.dials.Load() - 1; extra != 1 {
+			t.Errorf("got %d rejected logins, want 1", extra)
+		}
+	})
+}
+
+// Nothing limits how long a user's statement may run.
+func TestChecksOfAUsersStatementAreAHangTimeoutApart(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		conn := s.borrow(s.newPool(2))
+		defer conn.Release()
+		running := []Session{{TxLockIDs: []int64{conn.NewTxLockID()}}}
+		s.set(serverState{sessions: func(int64) []Session { return running }})
+
+		const timeouts = 6
+		<-conn.startRequest(kindUserStatement, wait.ReplyTimeout, (&slowRequest{delay: timeouts * wait.ReplyTimeout}).send).done
+		if checks := s.samples.Load() / 2; checks == 0 || checks > timeouts {
+			t.Errorf("got %d checks, want 1 to %d", checks, timeouts)
+		}
+	})
+}
+
+func TestClosedPoolLetsAnAbandonedStatementFinishIfThereIsNothingToDetach(t *testing.T) {
+	t.Parallel()
+	for name, take := range map[string]func(*Pool, context.Context) (*Conn, error){"a connection": (*Pool).Borrow, "a slot": (*Pool).Reserve} {
+		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
+			t.Helper()
+			pool := s.newPool(1)
+			conn, err := take(pool, t.Context())
+			testenv.Must(t, err)
+			s.set(serverState{sessions: runningSinceNow(Session{})})
+			testenv.Must(t, pool.config.DB.Close())
+
+			request := &slowRequest{delay: 2 * wait.ReplyTimeout}
+			wantError(t, conn.DoAutocommit(impatient(t), request.send), context.DeadlineExceeded)
+			conn.Release()
+			s.wantAtRest(pool, 0)
+			if request.canceled.Load() {
+				t.Error("the statement was canceled, although it may have been waiting for a standby")
+			}
+		})
+	}
+}
+
+// deadWait is a wait on a socket whose connection seems dead in every report.
+type deadWait struct {
+	endsAfterVerdict bool
+	done, closed     bool
+}
+
+func (w *deadWait) isDone() bool   { return w.done }
+func (w *deadWait) closeConn()     { w.closed = true }
+func (*deadWait) scheduleRecheck() {}
+
+func (w *deadWait) isConnDead(*sessionReport) bool {
+	w.done = w.endsAfterVerdict
+	return true
+}
+
+func TestDeadSocketIsClosedUnlessItsReplyArrivesFirst(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		checkErr              error
+		lateReply, poolClosed bool
+		idle                  int64
+	}{
+		"after a check":        {},
+		"after a failed check": {checkErr: errUnreachable, idle: 1},
+		"in a closed pool":     {poolClosed: true},
+		"a late reply":         {lateReply: true},
+	} {
+		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
+			t.Helper()
+			pool := s.newPool(2)
+			s.addIdle(pool, 1)
+			if c.poolClosed {
+				testenv.Must(t, pool.config.DB.Close())
+			}
+			socket := &deadWait{endsAfterVerdict: c.lateReply}
+			pool.watchdog.stalled = map[stalledWait]struct{}{socket: {}}
+
+			report := &sessionReport{err: c.checkErr}
+			pool.watchdog.cancelAbandonedQueries(report)
+			pool.watchdog.closeDeadConns(t.Context(), report)
+			if socket.closed == c.lateReply {
+				t.Errorf("got closed=%t, want %t", socket.closed, !c.lateReply)
+			}
+			s.wantAtRest(pool, c.idle)
+		})
+	}
 }
