@@ -32,6 +32,8 @@ type Reply struct {
 	Err     error // returned instead of the rows
 	RowsErr error // returned after the rows
 
+	Result driver.Result // for a statement without rows; by default, it changed none
+
 	// Next, if set, replaces this reply once it was used.
 	Next *Reply
 }
@@ -45,6 +47,11 @@ func Rows(rows ...[]driver.Value) Reply { return Reply{Rows: rows} }
 // DB is a pool of connections to a scripted database.
 type DB struct {
 	*sql.DB
+
+	// Set these before using the pool. Each may be nil.
+	Client    driver.Driver               // what the pool reports as its Go driver
+	OnConnect func(context.Context) error // runs before a connection is opened
+	OnPrepare func(text string) error     // runs before a statement is prepared, as each one is
 
 	tb testing.TB
 
@@ -91,6 +98,14 @@ func (db *DB) Received(text string) bool {
 	return slices.ContainsFunc(db.sent, func(statement string) bool { return strings.Contains(statement, text) })
 }
 
+// Unclosed returns the number of open statements and results. Unlike the check at the end of the
+// test, it includes results that database/sql closes once the test's context is canceled.
+func (db *DB) Unclosed() int {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return db.unclosed
+}
+
 func (db *DB) replyTo(statement string) Reply {
 	db.mu.Lock()
 	defer db.mu.Unlock()
@@ -122,14 +137,27 @@ func (db *DB) countUnclosed(change int) {
 // conn is the connector, each of its connections, and their transactions.
 type conn struct{ db *DB }
 
-func (c conn) Connect(context.Context) (driver.Conn, error) { return c, nil }
-func (conn) Driver() driver.Driver                          { return nil }
-func (conn) Close() error                                   { return nil }
-func (c conn) Begin() (driver.Tx, error)                    { return c, c.db.replyTo("BEGIN").Err }
-func (c conn) Commit() error                                { return c.db.replyTo("COMMIT").Err }
-func (c conn) Rollback() error                              { return c.db.replyTo("ROLLBACK").Err }
+func (c conn) Connect(ctx context.Context) (driver.Conn, error) {
+	if c.db.OnConnect != nil {
+		if err := c.db.OnConnect(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func (c conn) Driver() driver.Driver     { return c.db.Client }
+func (conn) Close() error                { return nil }
+func (c conn) Begin() (driver.Tx, error) { return c, c.db.replyTo("BEGIN").Err }
+func (c conn) Commit() error             { return c.db.replyTo("COMMIT").Err }
+func (c conn) Rollback() error           { return c.db.replyTo("ROLLBACK").Err }
 
 func (c conn) Prepare(text string) (driver.Stmt, error) {
+	if c.db.OnPrepare != nil {
+		if err := c.db.OnPrepare(text); err != nil {
+			return nil, err
+		}
+	}
 	c.db.countUnclosed(1)
 	return statement{c.db, text}, nil
 }
@@ -147,7 +175,11 @@ func (s statement) Close() error {
 }
 
 func (s statement) Exec([]driver.Value) (driver.Result, error) {
-	return driver.RowsAffected(0), s.db.replyTo(s.text).Err
+	reply := s.db.replyTo(s.text)
+	if reply.Result != nil {
+		return reply.Result, reply.Err
+	}
+	return driver.RowsAffected(0), reply.Err
 }
 
 func (s statement) Query([]driver.Value) (driver.Rows, error) {

@@ -13,6 +13,7 @@ func TestSemisynchronousReplicationThatCanLoseWritesIsReported(t *testing.T) {
 		want                       string
 	}{
 		{"source", "AFTER_SYNC", "4294967295", 1, ""},
+		{"source", "AFTER_SYNC", "", 1, ""},
 		{"source", "AFTER_SYNC", "10000", 1, "rpl_semi_sync_source_timeout=10000"},
 		{"master", "AFTER_COMMIT", "4294967295", 1, "rpl_semi_sync_master_wait_point"},
 		{"master", "AFTER_SYNC", "4294967295", 2, "only some replicas"},

@@ -75,6 +75,16 @@ func TestIncompleteProcessListFailsTheCheck(t *testing.T) {
 	}
 }
 
+func TestUnreadableProcessFailsTheCheck(t *testing.T) {
+	t.Parallel()
+	reply := processList(asker, process{command: "Query"})
+	reply.Rows[1][0] = struct{}{}
+	db := scriptdb.Open(t, scriptdb.Script{showProcessListSQL: reply})
+	if got, _, err := (sessionMonitor{}).Sessions(t.Context(), borrow(t, db), "records"); err == nil {
+		t.Errorf("got %+v, want an error", got)
+	}
+}
+
 func TestOnlyTheIdleHolderOfALockIsKilled(t *testing.T) {
 	t.Parallel()
 	idle, bystander := process{id: "17", command: "Sleep"}, process{id: "18", command: "Sleep"}

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"cmp"
+	"context"
 	sqldriver "database/sql/driver"
 	"errors"
 	"io"
@@ -119,6 +120,8 @@ func TestVerifyReportsEachRiskAndEachFailedCheck(t *testing.T) {
 		"unreadable settings":         {scriptdb.Script{settingsQuery: rejected}, failed},
 		"an unreadable engine":        {scriptdb.Script{engineQuery: rejected}, failed},
 		"unreadable character sets":   {scriptdb.Script{charsetsQuery: rejected}, failed},
+		"a malformed character set":   {scriptdb.Script{charsetsQuery: scriptdb.Row("utf8mb4", nil, nil)}, verdicts.Want{Failure: "Scan"}},
+		"hidden columns":              {scriptdb.Script{columnsQuery: rejected}, unchecked},
 		"unreadable variables":        {scriptdb.Script{variablesQuery: rejected}, failed},
 		"a malformed variable":        {variables(nil, nil), verdicts.Want{Failure: "Scan"}},
 		"an unreadable binlog_format": {scriptdb.Script{binlogQuery: rejected}, failed},
@@ -195,4 +198,31 @@ func TestOnlyANodeThatCanLagIsMadeToCatchUp(t *testing.T) {
 			t.Errorf("%v: got %+v, want %+v", c.variables, got, c.want)
 		}
 	}
+}
+
+func TestServerWithoutAutocommitIsUnfit(t *testing.T) {
+	t.Parallel()
+	db := scriptdb.Open(t, safeServer.With(scriptdb.Script{packetQuery: scriptdb.Row(1<<20, 0)}))
+	verdicts.Want{Refusal: "autocommit=0"}.Check(t, nil, testenv.ErrorOf(readSettings(t.Context(), db.DB, false)))
+}
+
+// An open result would block its connection.
+func TestVerifyClosesAResultWithAMalformedRow(t *testing.T) {
+	t.Parallel()
+	for _, query := range []string{columnsQuery, keysQuery, variablesQuery} {
+		db := scriptdb.Open(t, safeServer.With(scriptdb.Script{query: scriptdb.Row("one column")}))
+		_ = verify(t.Context(), &dialect.Verification{Dialect: &Dialect, Conn: db.Borrow()})
+		if open := db.Unclosed(); open != 0 {
+			t.Errorf("%s: %d statements or results are open, want none", query, open)
+		}
+	}
+}
+
+func TestCanceledCheckOfTheTableIsAnErrorRatherThanAWarning(t *testing.T) {
+	t.Parallel()
+	v := newVerification(t, nil, driver.AtMostOnce)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	err := checkTable(ctx, v)
+	verdicts.Want{Failure: "canceled"}.Check(t, v.Warnings, err)
 }

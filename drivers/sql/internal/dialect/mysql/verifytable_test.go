@@ -2,7 +2,13 @@ package mysql
 
 import (
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"testing"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/verdicts"
 )
 
 func TestColumnMustHoldEveryValueThatIdemStoresInIt(t *testing.T) {
@@ -66,5 +72,41 @@ func TestUniqueKeyStopsDuplicatesOnlyIfARetryRepeatsItsValues(t *testing.T) {
 		if got := columns.stopsDuplicates([]string{"scope", "id", added}); got != want {
 			t.Errorf("with the column %q: got %t, want %t", added, got, want)
 		}
+	}
+}
+
+func TestTableIsJudgedByWhatTheCatalogReports(t *testing.T) {
+	t.Parallel()
+	// shard describes a column that was added to the primary key.
+	shard := func(extra, generatedBy, defaultValue sqldriver.Value) scriptdb.Script {
+		return scriptdb.Script{
+			columnsQuery: scriptdb.Row("Shard", "varchar", "varchar(36)", nil, extra, generatedBy, defaultValue, "NO"),
+			keysQuery:    pairs("PRIMARY", "scope", "PRIMARY", "id", "PRIMARY", "Shard"),
+		}
+	}
+	ownColumn := func(name, dataType string, collation sqldriver.Value) scriptdb.Script {
+		return scriptdb.Script{columnsQuery: scriptdb.Row(name, dataType, dataType, collation, nil, nil, nil, "YES")}
+	}
+	unfit := verdicts.Want{Refusal: "no unique key"}
+
+	for name, c := range map[string]struct {
+		dialect *dialect.Dialect
+		catalog scriptdb.Script
+		want    verdicts.Want
+	}{
+		"an unchanged column":         {&Dialect, ownColumn("retention", "bigint", nil), verdicts.Want{}},
+		"an ID that ignores case":     {&Dialect, ownColumn("id", "varchar", "utf8mb4_general_ci"), verdicts.Want{Warning: "definition of id"}},
+		"a hash of the key":           {&Dialect, shard(nil, "crc32(`id`)", nil), verdicts.Want{}},
+		"a constant like a call":      {&Dialect, shard(nil, nil, "uuid()"), verdicts.Want{}},
+		"a random default":            {&Dialect, shard("DEFAULT_GENERATED", nil, "uuid()"), unfit},
+		"a random default on MariaDB": {&MariaDB, shard(nil, nil, "uuid()"), unfit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			v := newVerification(t, c.catalog, driver.AtLeastOnce)
+			v.Dialect = c.dialect
+			err := checkTable(t.Context(), v)
+			c.want.Check(t, v.Warnings, err)
+		})
 	}
 }

@@ -41,6 +41,18 @@ func TestSessionsAreListedOnlyOnAPrimary(t *testing.T) {
 	}
 }
 
+// With a schema, to_regclass fails unless the login itself may use that schema. Without one, only
+// to_regclass follows the search path.
+func TestSessionCheckFindsTheTableWithOrWithoutASchema(t *testing.T) {
+	t.Parallel()
+	for table, lookup := range map[string]string{"records": "to_regclass('records')", `"billing".records`: `to_regnamespace('"billing"')`} {
+		db := scriptdb.Open(t, scriptdb.Script{lookup: {}})
+		if _, _, err := (sessionMonitor{}).Sessions(t.Context(), borrow(t, db), table); err != nil {
+			t.Errorf("%s: got %v, want a query with %s", table, err, lookup)
+		}
+	}
+}
+
 func TestUnreadableSessionFailsTheCheck(t *testing.T) {
 	t.Parallel()
 	db := scriptdb.Open(t, scriptdb.Script{"pg_stat_activity": scriptdb.Row("primary")})

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lib/pq"
+
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/internal/testenv/scriptdb"
@@ -102,16 +104,17 @@ func TestVerifyReportsEachRiskAndEachFailedCheck(t *testing.T) {
 		"a pooler that loses them":       {scriptdb.Script{firstPIDQuery: worksOnce, secondPIDQuery: scriptdb.Row(1)}, failed},
 		"no pooler":                      {scriptdb.Script{firstPIDQuery: worksOnce}, verdicts.Want{}},
 
-		"unreadable settings":      {scriptdb.Script{durabilityQuery: rejected}, failed},
-		"an unreadable catalog":    {scriptdb.Script{tableQuery: rejected}, failed},
-		"unreadable standby names": {scriptdb.Script{wantedQuery: rejected}, unchecked},
-		"hidden standbys":          {scriptdb.Script{standbysQuery: rejected}, unchecked},
-		"a malformed standby":      {scriptdb.Script{standbysQuery: {Rows: [][]sqldriver.Value{{"a", "maybe"}}}}, unchecked},
-		"a partial standby list":   {scriptdb.Script{standbysQuery: {RowsErr: errRejected}}, unchecked},
-		"a failed probe":           {scriptdb.Script{firstPIDQuery: rejected}, failed},
-		"a failed second probe":    {scriptdb.Script{secondPIDQuery: rejected}, failed},
-		"a failed BEGIN":           {scriptdb.Script{"BEGIN": rejected}, failed},
-		"a failed ROLLBACK":        {scriptdb.Script{"ROLLBACK": rejected}, failed},
+		"unreadable settings":          {scriptdb.Script{durabilityQuery: rejected}, failed},
+		"an unreadable catalog":        {scriptdb.Script{tableQuery: rejected}, failed},
+		"unreadable standby names":     {scriptdb.Script{wantedQuery: rejected}, unchecked},
+		"hidden standbys":              {scriptdb.Script{standbysQuery: rejected}, unchecked},
+		"a malformed standby":          {scriptdb.Script{standbysQuery: {Rows: [][]sqldriver.Value{{"a", "maybe"}}}}, unchecked},
+		"a partial standby list":       {scriptdb.Script{standbysQuery: {RowsErr: errRejected}}, unchecked},
+		"a failed probe":               {scriptdb.Script{firstPIDQuery: rejected}, failed},
+		"a failed second probe":        {scriptdb.Script{secondPIDQuery: rejected}, failed},
+		"a failed probe, and no fsync": {scriptdb.Script{firstPIDQuery: rejected, durabilityQuery: scriptdb.Row("on", "off", false)}, failed},
+		"a failed BEGIN":               {scriptdb.Script{"BEGIN": rejected}, failed},
+		"a failed ROLLBACK":            {scriptdb.Script{"ROLLBACK": rejected}, failed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -159,6 +162,118 @@ func TestVerifyProvokesNoErrorWithPgx(t *testing.T) {
 	v.Pgx = true
 	if err := verify(t.Context(), v); err != nil || db.Received(errorQuery) {
 		t.Errorf("got %v, and an error in the server's log: %t; want neither", err, db.Received(errorQuery))
+	}
+}
+
+func TestVerifyProvokesNoErrorWithLibPQ(t *testing.T) {
+	t.Parallel()
+	db := scriptdb.Open(t, safeServer)
+	db.Client = new(pq.Driver)
+	if err := verify(t.Context(), newVerification(db, driver.AtMostOnce)); err != nil || db.Received(errorQuery) {
+		t.Errorf("got %v, and an error in the server's log: %t; want neither", err, db.Received(errorQuery))
+	}
+}
+
+// An open result would block its connection.
+func TestVerifyClosesAMalformedListOfStandbys(t *testing.T) {
+	t.Parallel()
+	db := scriptdb.Open(t, safeServer.With(scriptdb.Script{standbysQuery: scriptdb.Row("one column")}))
+	if err := verify(t.Context(), newVerification(db, driver.AtMostOnce)); err != nil || db.Unclosed() != 0 {
+		t.Errorf("got %v and %d open statements or results, want neither", err, db.Unclosed())
+	}
+}
+
+func TestOnlyUnpreparedLibPQIsWarnedAboutAPooler(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		client             sqldriver.Driver
+		pooler, unprepared bool
+		warning            string
+	}{
+		"all three":           {new(pq.Driver), true, true, "binary_parameters=yes"},
+		"another client":      {nil, true, true, ""},
+		"no pooler":           {new(pq.Driver), false, true, ""},
+		"prepared statements": {new(pq.Driver), true, false, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			script := safeServer
+			if c.pooler {
+				script = script.With(scriptdb.Script{secondPIDQuery: scriptdb.Row(1)})
+			}
+			db := scriptdb.Open(t, script)
+			db.Client = c.client
+			db.SetMaxOpenConns(2)
+			v := newVerification(db, driver.AtMostOnce)
+			v.Unprepared = c.unprepared
+			err := verify(t.Context(), v)
+			verdicts.Want{Warning: c.warning}.Check(t, v.Warnings, err)
+		})
+	}
+}
+
+// A pooler breaks only a statement that was prepared earlier, so the probe must reuse one exactly
+// if the store does.
+func TestPoolerCheckReusesAPreparedStatementOnlyIfTheStoreDoes(t *testing.T) {
+	t.Parallel()
+	for unprepared, want := range map[bool]int{false: 1, true: 2} {
+		db := scriptdb.Open(t, safeServer.With(scriptdb.Script{secondPIDQuery: scriptdb.Row(1)}))
+		parses := 0
+		db.OnPrepare = func(text string) error {
+			if text == poolerProbeSQL {
+				parses++
+			}
+			return nil
+		}
+		v := newVerification(db, driver.AtMostOnce)
+		v.Unprepared = unprepared
+		if err := checkPooler(t.Context(), v); err != nil || parses != want {
+			t.Errorf("unprepared=%t: got %v, and the statement was sent %d times; want no error and %d", unprepared, err, parses, want)
+		}
+	}
+}
+
+func TestPoolerCheckReportsAStatementThatItCannotPrepare(t *testing.T) {
+	t.Parallel()
+	db := scriptdb.Open(t, safeServer)
+	db.OnPrepare = func(string) error {
+		db.OnPrepare = nil // the same statement would work as text
+		return errRejected
+	}
+	verdicts.Want{Failure: "rejected"}.Check(t, nil, checkPooler(t.Context(), newVerification(db, driver.AtMostOnce)))
+}
+
+func TestPoolerCheckIsSkippedOnlyIfItsSecondConnectionTimesOut(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		delay time.Duration
+		err   error
+		want  verdicts.Want
+	}{
+		"a rejected login":                  {err: errRejected, want: verdicts.Want{Failure: "rejected"}},
+		"a client that ignores the timeout": {delay: 2 * secondConnTimeout},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				db := scriptdb.Open(t, safeServer)
+				v := newVerification(db, driver.AtMostOnce)
+				var dialEnded <-chan struct{}
+				db.OnConnect = func(ctx context.Context) error {
+					dialEnded = ctx.Done()
+					time.Sleep(c.delay)
+					return c.err
+				}
+
+				err := checkPooler(t.Context(), v)
+				c.want.Check(t, v.Warnings, err)
+				select {
+				case <-dialEnded:
+				default:
+					t.Error("the dial's context was not canceled")
+				}
+			})
+		})
 	}
 }
 
@@ -212,8 +327,17 @@ func TestOnlyErrorsAboutPreparedStatementsAreBlamedOnAPooler(t *testing.T) {
 		stateError{"42601", "bad prepared statement"}:        false,
 		errRejected: false,
 	} {
-		if got := errors.Is(explainPoolerError(cause), driver.ErrUnfit); got != want {
+		if got := errors.Is(Dialect.Explained(cause), driver.ErrUnfit); got != want {
 			t.Errorf("%v: got %t, want %t", cause, got, want)
+		}
+	}
+}
+
+func TestServerThatOnlyImitatesPostgreSQLIsUnfit(t *testing.T) {
+	t.Parallel()
+	for _, version := range []string{"CockroachDB CCL v24.1.0", "PostgreSQL 15.2-YB-2.25.0.0-b0"} {
+		if recognized, err := Dialect.Recognises(version); recognized || !errors.Is(err, driver.ErrUnfit) {
+			t.Errorf("%s: got %t and %v, want ErrUnfit", version, recognized, err)
 		}
 	}
 }

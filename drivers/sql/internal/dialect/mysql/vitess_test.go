@@ -1,0 +1,26 @@
+package mysql
+
+import "testing"
+
+func TestVitessIsNotMistakenForTheServerBehindIt(t *testing.T) {
+	t.Parallel()
+	const version = "10.11.6-MariaDB-Vitess"
+	if got, err := MariaDB.Recognises(version); got || err != nil {
+		t.Errorf("%s counts as MariaDB: %t, with the error %v; want neither", version, got, err)
+	}
+}
+
+// A read that reached only one shard would report the other shards' records as absent.
+func TestVitessBatchesNeitherReadsNorRenewals(t *testing.T) {
+	t.Parallel()
+	if got := Vitess.Batches(&Vitess, "records"); got.Reads != nil || got.Renewals != nil || got.Claims == nil {
+		t.Errorf("got the batches %+v, want one for claims, and none for reads or renewals", got)
+	}
+}
+
+func TestVitessOffersNoExactlyOnce(t *testing.T) {
+	t.Parallel()
+	if Vitess.WhyNoExactlyOnce == "" {
+		t.Error("got no reason to refuse ExactlyOnce, although Vitess commits one shard at a time")
+	}
+}
