@@ -13,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/scriptdb"
 )
@@ -115,5 +116,86 @@ func TestReadIsNotRepeatedInATransactionThatFailed(t *testing.T) {
 		if !errors.Is(err, errDeadlock) || tx.queries != 1 {
 			t.Errorf("got %v after %d queries, want the deadlock after 1", err, tx.queries)
 		}
+	})
+}
+
+// Whatever broke one connection may have broken every idle one.
+func TestEachIdleConnectionAddsOneImmediateAttempt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const idle = 5
+		budget, began := newRetryBudget(), time.Now()
+		for attempt := 1; attempt <= idle+maxBrokenConnRetries; attempt++ {
+			if !budget.allowReconnect(t.Context(), idle) || (time.Since(began) == 0) != (attempt <= idle) {
+				t.Fatalf("attempt %d was refused, or came after %v; want a pause only once the idle ones are used up", attempt, time.Since(began))
+			}
+		}
+		if budget.allowReconnect(t.Context(), idle) {
+			t.Error("the budget never ends")
+		}
+
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if budget := newRetryBudget(); budget.allowReconnect(ctx, idle) {
+			t.Error("a canceled call may try again")
+		}
+	})
+}
+
+func TestPausesOfABlockedRequestGrow(t *testing.T) {
+	t.Parallel()
+	budget := newRetryBudget()
+	for range 20 {
+		budget.nextPause()
+	}
+	if got := budget.nextPause(); got < retryBackoff.Longest/4 {
+		t.Errorf("got a pause of %v, want about %v", got, retryBackoff.Longest)
+	}
+}
+
+func TestCanceledRequestIsNotResentToAnotherServerAndNamesItsCauseOnce(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	db := scriptedDatabase(t, PostgreSQL.definition(), nil)
+	for _, cause := range []error{sqlconn.ReadOnlyError{}, context.Canceled} {
+		attempts := 0
+		err := db.retryRead(ctx, func() error {
+			attempts++
+			return cause
+		})
+		if attempts != 1 || !errors.Is(err, context.Canceled) {
+			t.Errorf("%T: got %d attempts, want 1 that ends with the context's error", cause, attempts)
+		}
+	}
+	if err := db.retryRead(ctx, ctx.Err); err.Error() != context.Canceled.Error() {
+		t.Errorf("got %q, want the context's error once", err)
+	}
+}
+
+func TestWaitOnSQLiteIsReportedOnlyIfItLasts(t *testing.T) {
+	t.Parallel()
+	type waiting struct {
+		forWriter bool // or else for the pool
+		duration  time.Duration
+		warnings  int
+	}
+	runStagedCases(t, map[string]waiting{
+		"briefly for the writer": {true, time.Second, 0},
+		"long for the writer":    {true, 10 * time.Second, 1},
+		"briefly for the pool":   {false, time.Second, 0},
+	}, func(t *testing.T, c waiting) {
+		t.Helper()
+		s := newStagedStore(t, SQLite, nil)
+		if c.forWriter {
+			testenv.Must(t, s.db.lockWriter(t.Context()))
+			time.AfterFunc(c.duration, s.db.unlockWriter)
+		} else {
+			tx := s.begin()
+			time.AfterFunc(c.duration, func() { _ = tx.Rollback() })
+		}
+		testenv.Must(t, s.db.retryWrite(t.Context(), newRetryBudget(), func() error { return s.DB().PingContext(t.Context()) }))
+		time.Sleep(time.Minute)
+		s.logged.WantLines(t, c.warnings, "waiting a long time")
 	})
 }

@@ -33,6 +33,9 @@ func TestCallThatIsWaitingWhenItsTransactionEndsIsRefused(t *testing.T) {
 		if err := <-late; !errors.Is(err, driver.ErrInvalid) {
 			t.Errorf("the late call received %v, want ErrInvalid", err)
 		}
+		if err := tx.waitForTurn(t.Context()); err != nil {
+			t.Errorf("got %v, so the late call would hold up any other that was waiting", err)
+		}
 	})
 }
 
@@ -62,4 +65,36 @@ func TestCallStopsWaitingForAnotherCallInItsTransaction(t *testing.T) {
 			testenv.WantMessage(t, tx.blockFurtherCalls(), "still running")
 		})
 	}
+}
+
+// childCounter counts the derived contexts and the callbacks that are waiting for it to be done.
+type childCounter struct {
+	context.Context
+
+	children int
+}
+
+// Value hides the embedded context, with which package context would register a child directly.
+func (*childCounter) Value(any) any { return nil }
+
+func (c *childCounter) AfterFunc(func()) (stop func() bool) {
+	c.children++
+	return func() bool {
+		c.children--
+		return true
+	}
+}
+
+func TestCallThatGetsItsTurnLeavesNoTimeoutRunning(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		tx := &txContext{callLock: make(chan struct{}, 1)}
+		testenv.Must(t, tx.lock(t.Context()))
+		time.AfterFunc(time.Second, tx.unlock)
+
+		ctx := &childCounter{Context: t.Context()}
+		if err := tx.lock(ctx); err != nil || ctx.children != 0 {
+			t.Errorf("got %v and %d running timeouts, want neither", err, ctx.children)
+		}
+	})
 }
