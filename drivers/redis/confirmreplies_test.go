@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestClaimIsUndoneUnlessEveryWaitConfirmsIt(t *testing.T) {
@@ -171,5 +173,118 @@ func TestClaimIsUndoneIfItsClientCannotFollowARedirection(t *testing.T) {
 	}
 	if err := b.tryClaim(claimOf("pay-1")); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("got %v, want ErrBusy", err)
+	}
+}
+
+func TestConfirmationWaitsOnlyForWhatTheStoreAsksFor(t *testing.T) {
+	t.Parallel()
+	for want, option := range map[string]idemredis.Option{
+		"WAIT": idemredis.WithWaitReplicas(1, time.Minute), "WAITAOF": idemredis.WithWaitAOF(time.Minute),
+	} {
+		b, client := newConfirmingStore(t, option)
+		client.confirm = func(_ context.Context, commands []idemredis.Command) []idemredis.Reply {
+			if len(commands) != 2 || commands[1][0] != want {
+				t.Errorf("got %q after the claim, want only %s", commands[1:], want)
+			}
+			return nil
+		}
+		if res := b.mustClaim(claimOf("pay-1"), driver.DecisionClaimed); res.Own {
+			t.Errorf("with %s, a new claim looks like a repeated one", want)
+		}
+		if got := traits.Of(b.Store).ClaimWait; got < time.Minute {
+			t.Errorf("with %s, the engine allows a claim to wait for %v, want at least a minute", want, got)
+		}
+	}
+	if got := traits.Of(new(scriptedClient).newStore(t).Store).ClaimWait; got != 0 {
+		t.Errorf("without confirmations, the engine allows a claim to wait for %v, want 0", got)
+	}
+}
+
+// The engine revokes a grant that arrived too late by claiming the key again.
+func TestGrantedClaimIsUndoneIfALaterAttemptIsNotConfirmed(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t)), replies: map[string]idemredis.Reply{"WAITAOF": {Value: []any{int64(1)}}}}
+	b, p := client.newStore(t, idemredis.WithWaitAOF(time.Minute)), atMostOnceOf("pay-1")
+	b.mustClaim(p, driver.DecisionClaimed)
+
+	client.replies["WAITAOF"] = idemredis.Reply{Err: errRequestFailed}
+	err := b.tryClaim(p)
+	testenv.WantMessage(t, err, "append-only file")
+	if !errors.Is(err, driver.ErrBusy) {
+		t.Errorf("got %v, want ErrBusy", err)
+	}
+	b.keeps("a key whose function never ran", p.Key, 24*time.Hour)
+}
+
+// contextKeepingClient remembers which of its requests' contexts can be canceled.
+type contextKeepingClient struct {
+	scriptedClient
+
+	done []<-chan struct{}
+}
+
+func (c *contextKeepingClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	if ctx.Done() != nil {
+		c.done = append(c.done, ctx.Done())
+	}
+	return c.scriptedClient.Do(ctx, commands...)
+}
+
+func (c *contextKeepingClient) DoOnOneConn(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	return c.Do(ctx, commands...)
+}
+
+func TestUndoneClaimLeavesNoContextActive(t *testing.T) {
+	t.Parallel()
+	client := &contextKeepingClient{scriptedClient: scriptedClient{
+		server: dial(t, standalone(t)), replies: map[string]idemredis.Reply{"WAIT": {Value: int64(0)}},
+	}}
+	store, err := idemredis.NewWithClient(client, idemredis.WithPrefix(newPrefix()), idemredis.WithWaitReplicas(1, time.Minute))
+	testenv.Must(t, err)
+	if _, err := store.Claim(context.WithoutCancel(t.Context()), claimOf("pay-1")); !errors.Is(err, driver.ErrBusy) {
+		t.Errorf("got %v, want ErrBusy", err)
+	}
+	for i, done := range client.done {
+		select {
+		case <-done:
+		default:
+			t.Errorf("context %d of %d is still active", i+1, len(client.done))
+		}
+	}
+}
+
+func TestClaimThatAnotherCallWonAfterAFailoverNeedsNoConfirmation(t *testing.T) {
+	t.Parallel()
+	b, client := newConfirmingStore(t, idemredis.WithWaitReplicas(2, time.Minute))
+	client.confirm = sendAfter(func() {
+		do(t, b.client, "DEL", b.physical(key("pay-1")))
+		b.on(b.client).mustClaim(claimOf("pay-1"), driver.DecisionClaimed)
+	})
+	b.mustClaim(claimOf("pay-1"), driver.DecisionInFlight)
+}
+
+func TestClaimThatReplacesALostOneCountsEvenWithTheSameFence(t *testing.T) {
+	t.Parallel()
+	b, client := newConfirmingStore(t, idemredis.WithWaitReplicas(1, time.Minute))
+	p := claimOf("pay-1")
+	b.on(b.client).mustClaim(p, driver.DecisionClaimed)
+	testenv.Must(t, testenv.ErrorOf(b.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token})))
+	b.age(p.Key, -time.Hour) // the next fence no longer depends on the clock
+	onReplica := b.read(p.Key)
+
+	client.confirm = sendAfter(func() { b.write(p.Key, onReplica) })
+	claim := b.mustClaim(claimOf("pay-1"), driver.DecisionClaimed)
+	if stored := b.mustInspect(driver.InspectParams{Key: p.Key}).Record; !claim.ClaimedAt.Equal(stored.ClaimedAt) {
+		t.Errorf("got the claim from %v, want the stored one from %v", claim.ClaimedAt, stored.ClaimedAt)
+	}
+	b.wantEntries("without an input", unfinishedIndex)
+}
+
+// sendAfter returns a [confirmingClient.confirm] that calls f before the first confirmation.
+func sendAfter(f func()) func(context.Context, []idemredis.Command) []idemredis.Reply {
+	once := sync.OnceFunc(f)
+	return func(context.Context, []idemredis.Command) []idemredis.Reply {
+		once()
+		return nil
 	}
 }

@@ -190,3 +190,22 @@ func TestFenceRisesAlthoughTheClockWasSetBack(t *testing.T) {
 		t.Errorf("fence %d, generation %d; want %d, %d", res.Fence, res.Generation, ahead+1, ahead)
 	}
 }
+
+func TestNewClaimIsKeptAsLongAsItsOutcomeWouldBe(t *testing.T) {
+	t.Parallel()
+	const twoCenturies = 200 * 365 * 24 * time.Hour
+	b := setup(t)
+	for name, c := range map[string]struct {
+		claim                      driver.ClaimParams
+		retention, tombstone, want time.Duration
+	}{
+		"only an endless tombstone": {claimOf("a"), 0, driver.RetainForever, 0},
+		"a sum that overflows":      {claimOf("b"), twoCenturies, twoCenturies, 0},
+		"an input that may expire":  {withInput(atMostOnceOf("c")), time.Hour, time.Hour, 2*time.Hour + time.Minute},
+	} {
+		c.claim.Retention = c.retention
+		c.claim.Tombstone = c.tombstone
+		b.mustClaim(c.claim, driver.DecisionClaimed)
+		b.keeps(name, c.claim.Key, c.want)
+	}
+}

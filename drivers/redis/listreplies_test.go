@@ -1,15 +1,19 @@
 package idemredis_test
 
 import (
+	"context"
 	"encoding/base64"
 	"errors"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -113,6 +117,93 @@ func TestInspectShowsTheInputOfAnUnknownOutcomeOnlyOnRequest(t *testing.T) {
 	for unfinished, want := range map[bool]string{true: "input", false: ""} {
 		if res, err := b.Inspect(t.Context(), driver.InspectParams{Key: p.Key, Unfinished: unfinished}); err != nil || string(res.Input) != want {
 			t.Errorf("with Unfinished=%t: got %q and %v, want %q", unfinished, res.Input, err, want)
+		}
+	}
+}
+
+func TestListRefusesAnInvalidRequestAndReportsAFailedScan(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{replies: safeMaster()}
+	client.replies["SCAN"] = idemredis.Reply{Err: errRequestFailed}
+	for p, want := range map[driver.ListParams]error{
+		{Limit: 0}: driver.ErrInvalid,
+		{Limit: 1, After: base64.RawURLEncoding.EncodeToString([]byte("{ }")) + "!"}: driver.ErrInvalid,
+		{Limit: 1}: errRequestFailed,
+	} {
+		if _, err := client.newStore(t).List(t.Context(), p); !errors.Is(err, want) {
+			t.Errorf("%+v: got %v, want %v", p, err, want)
+		}
+	}
+}
+
+func TestListKeepsToItsScopeOrKeySpace(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{server: dial(t, standalone(t))}
+	b := client.newStore(t)
+	var keys []string
+	for id, scope := range map[string]string{"plain": "payments", "nested": identity.JoinScope("payments", "eu"), "other": "refunds"} {
+		p := claimOf(id)
+		p.Key.Scope = scope
+		b.mustClaim(p, driver.DecisionClaimed)
+		keys = append(keys, b.physical(p.Key))
+	}
+	client.intercept = func(command idemredis.Command) *idemredis.Reply {
+		if command[0] != "SCAN" {
+			return nil
+		}
+		var found []any
+		for _, k := range slices.Repeat(keys, 2) { // SCAN may return a key twice
+			if matches, _ := path.Match(command[3], k); matches {
+				found = append(found, k)
+			}
+		}
+		reply := scanReply(found...)
+		return &reply
+	}
+
+	for p, want := range map[driver.ListParams][]string{
+		{Scope: "payments"}:                                {"plain"},
+		{KeySpace: "payments"}:                             {"nested", "other", "plain"},
+		{KeySpace: "payments", State: driver.StateClaimed}: {"nested", "plain"},
+		{KeySpace: identity.JoinScope("payments", "eu"), State: driver.StateClaimed}: {"nested"},
+	} {
+		p.Limit = 10
+		if got := b.listedIDs(p); !slices.Equal(got, want) {
+			t.Errorf("%+v: got %q, want %q", p, got, want)
+		}
+	}
+}
+
+// pipelineMeasuringClient remembers the most commands that it sent at a time.
+type pipelineMeasuringClient struct {
+	scriptedClient
+
+	longest int
+}
+
+func (c *pipelineMeasuringClient) Do(ctx context.Context, commands ...idemredis.Command) []idemredis.Reply {
+	c.longest = max(c.longest, len(commands))
+	return c.scriptedClient.Do(ctx, commands...)
+}
+
+func TestOnlyAListingByStateUsesSmallRequests(t *testing.T) {
+	t.Parallel()
+	var keys []any
+	for i := range 100 {
+		keys = append(keys, idemredis.DefaultPrefix+key(strconv.Itoa(i)).String())
+	}
+	for state, want := range map[driver.State]struct {
+		scanCount string
+		pipeline  int
+	}{0: {"1000", 100}, driver.StateUncertain: {"250", 25}} {
+		client := &pipelineMeasuringClient{scriptedClient: scriptedClient{replies: safeMaster()}}
+		client.replies["EVALSHA"] = idemredis.Reply{Value: []any{int64(0)}}
+		client.replies["SCAN"] = idemredis.Reply{Err: errors.New("the wrong COUNT")}
+		client.replies["SCAN 0 MATCH "+idemredis.DefaultPrefix+"[1-9]* COUNT "+want.scanCount] = scanReply(keys...)
+		store, err := idemredis.NewWithClient(client)
+		testenv.Must(t, err)
+		if _, err := store.List(t.Context(), driver.ListParams{Limit: 1000, State: state}); err != nil || client.longest != want.pipeline {
+			t.Errorf("with the state %v: got %v and %d commands at a time, want %d", state, err, client.longest, want.pipeline)
 		}
 	}
 }

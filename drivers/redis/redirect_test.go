@@ -59,6 +59,7 @@ func TestRedirectionIsFollowedToAnAddressThatClientsCanDial(t *testing.T) {
 	for redirection, want := range map[string]string{
 		"ASK 7 127.0.0.1:6379":        "127.0.0.1:6379",
 		"ASK 7 localhost:6379":        "localhost:6379",
+		"ASK 7 localhost":             "localhost",
 		"ASK 7 ::1:6379":              "[::1]:6379",
 		"ASK 7 [::1]:6379":            "[::1]:6379",
 		"MOVED 7 0:0:0:0:0:0:0:1:700": "[0:0:0:0:0:0:0:1]:700",

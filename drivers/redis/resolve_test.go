@@ -28,3 +28,18 @@ func TestResolvingACallThatNeverBeganCountsNoAttempt(t *testing.T) {
 		}
 	}
 }
+
+func TestDiscardDeletesOnlyACorruptRecord(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.write(key("corrupt"), []byte("idem\x01"))
+	if res := b.mustResolve(key("corrupt"), 0, driver.ResolveDiscard); !res.Applied || b.read(key("corrupt")) != nil {
+		t.Errorf("got %+v and the record %q, want it deleted", res, b.read(key("corrupt")))
+	}
+
+	fence := b.claimAndFinish(atMostOnceOf("unknown"), driver.StateUncertain, time.Hour)
+	want := driver.ResolveResult{State: driver.StateUncertain, Fence: fence}
+	if got := b.mustResolve(key("unknown"), fence, driver.ResolveDiscard); got != want {
+		t.Errorf("got %+v for a healthy record, want %+v", got, want)
+	}
+}

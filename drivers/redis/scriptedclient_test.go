@@ -47,6 +47,9 @@ func (c *scriptedClient) DoOnOneConn(ctx context.Context, commands ...idemredis.
 }
 
 func (c *scriptedClient) Do(ctx context.Context, commands ...idemredis.Command) (replies []idemredis.Reply) {
+	if len(commands) == 0 {
+		panic("no commands") // as with go-redis
+	}
 	for _, command := range commands {
 		replies = append(replies, c.replyTo(ctx, command))
 	}

@@ -3,6 +3,7 @@ package idemredis_test
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -164,4 +165,24 @@ func scriptedCluster(server rueidis.Client, owners []string, nodes ...map[string
 		cluster.nodes[string(rune('a'+i))+":1"] = node
 	}
 	return cluster
+}
+
+func TestVerifyEstimatesFreeMemoryOnlyIfItKnowsTheLimit(t *testing.T) {
+	t.Parallel()
+	server := dial(t, standalone(t))
+	for field, want := range map[string]verdicts.Want{"maxmemory:0": {}, "maxmemory:5000000": {Warning: "5 MB is free"}} {
+		b := (&scriptedClient{server: server, replies: safeMaster(field)}).newStore(t)
+		res, err := b.Verify(t.Context(), driver.VerifyParams{Guarantees: driver.GuaranteeSet(driver.AtMostOnce)})
+		want.Check(t, res.Warnings, err)
+	}
+}
+
+func TestRejectedWriteIsNotBlamedOnTheLastNode(t *testing.T) {
+	t.Parallel()
+	client := scriptedCluster(nil, []string{"a"}, safeMaster())
+	client.replies = map[string]idemredis.Reply{"EVALSHA": {Value: []any{int64(0)}}, "EVAL": {Err: errRequestFailed}}
+	res, err := client.newStore(t).Verify(t.Context(), driver.VerifyParams{Guarantees: driver.GuaranteeSet(driver.AtLeastOnce)})
+	if err != nil || len(res.Warnings) != 1 || !strings.HasPrefix(res.Warnings[0], "the server rejected a write") {
+		t.Errorf("got %q and %v, want one warning without an address", res.Warnings, err)
+	}
 }
