@@ -127,3 +127,30 @@ func TestRepeatedClaimIsRecognizedByItsToken(t *testing.T) {
 		t.Errorf("a repeated claim after its release got %v, want ErrLost", err)
 	}
 }
+
+// The takeover runs later than the read, and the database's clock may have gone back meanwhile.
+func TestTakeoverIsAllowedOnlyFromTheTimeThatItsReasonHolds(t *testing.T) {
+	t.Parallel()
+	const leaseEnd, retention = 1000, 2 * FenceMemory
+	for name, c := range map[string]struct {
+		onLapse     driver.OnLapse
+		now         int64
+		fingerprint string
+		from        int64
+		other       bool
+	}{
+		"the lease expired":       {driver.TakeOver, retention, "v001a", leaseEnd, false},
+		"the reservation expired": {driver.TakeOver, retention, "v001b", leaseEnd + FenceMemory, true},
+		"the outcome is unknown":  {driver.Uncertain, retention, "v001b", leaseEnd, false},
+		"the retention ended":     {driver.Uncertain, 2 * retention, "v001b", leaseEnd + retention, false},
+	} {
+		r := Record{
+			Format: 1, State: driver.StateClaimed, OnLapse: c.onLapse, Token: NoOwner[:], Fence: 7, Fingerprint: []byte("v001a"),
+			LeaseEnd: us(leaseEnd), Retention: us(retention), Tombstone: us(0), Now: c.now, Unit: time.Microsecond,
+		}
+		v, err := EvaluateClaim(&r, &driver.ClaimParams{Token: driver.Token{1}, Fingerprint: []byte(c.fingerprint), Over: 7, Format: 1})
+		if err != nil || v.From != c.from || v.OtherFingerprint != c.other {
+			t.Errorf("%s: got %+v and %v, want From=%d and OtherFingerprint=%t", name, v, err, c.from, c.other)
+		}
+	}
+}
