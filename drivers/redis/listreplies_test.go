@@ -207,3 +207,28 @@ func TestOnlyAListingByStateUsesSmallRequests(t *testing.T) {
 		}
 	}
 }
+
+// Keys that don't fit in a page would make its cursor long.
+func TestListScansOnlyForTheKeysThatItsPageLacks(t *testing.T) {
+	t.Parallel()
+	client := &scriptedClient{replies: safeMaster()}
+	b := client.newStore(t)
+	var keys []any
+	for i := range 80 {
+		keys = append(keys, b.physical(key(strconv.Itoa(i))))
+	}
+	client.replies["EVALSHA"] = idemredis.Reply{Value: []any{int64(16), "idem"}} // a corrupt record
+	client.replies["SCAN 0"] = idemredis.Reply{Value: []any{"7", keys}}
+	client.replies["SCAN 7"] = scanReply()
+
+	var counts []string
+	client.intercept = func(command idemredis.Command) *idemredis.Reply {
+		if command[0] == "SCAN" {
+			counts = append(counts, command[len(command)-1])
+		}
+		return nil
+	}
+	if _, err := b.List(t.Context(), driver.ListParams{Limit: 100}); err != nil || !slices.Equal(counts, []string{"100", "25"}) {
+		t.Errorf("got %v after scanning %q keys, want 100 and then 25", err, counts)
+	}
+}

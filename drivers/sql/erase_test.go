@@ -28,16 +28,18 @@ func TestOutcomeThatIsKeptForeverNeedsNoEraseTask(t *testing.T) {
 func TestForgetClearsOnlyAnEraseTaskThatExists(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
+		state     driver.State
 		token     driver.Token
 		tombstone string
 		want      int
 	}{
-		"a tombstone":    {driver.Token{1}, "1000", 1},
-		"no tombstone":   {driver.Token{1}, "0", 0},
-		"a resolved key": {row.NoOwner, "1000", 0},
+		"a tombstone":    {driver.StateCompleted, driver.Token{1}, "1000", 1},
+		"no tombstone":   {driver.StateCompleted, driver.Token{1}, "0", 0},
+		"a resolved key": {driver.StateCompleted, row.NoOwner, "1000", 0},
+		"no outcome":     {driver.StateUncertain, driver.Token{1}, "1000", 0},
 	} {
 		server := newStubServer(t, SQLite, stubReplies{
-			stmt.Read: stubRow(stubRecord(driver.StateCompleted, c.token, "1000", c.tombstone)...), stmt.Rewrite: stubRow(100),
+			stmt.Read: stubRow(stubRecord(c.state, c.token, "1000", c.tombstone)...), stmt.Rewrite: stubRow(100),
 		})
 		res, err := server.store.Resolve(t.Context(), driver.ResolveParams{Key: erasedKey, Fence: 7, Action: driver.ResolveForget, Format: 1})
 		if got := len(server.requests("SET outcome = substr")); err != nil || !res.Applied || got != c.want {

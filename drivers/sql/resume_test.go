@@ -32,6 +32,8 @@ func TestDueIndexIsForcedWhileItExistsAndLookedForOnceAMinute(t *testing.T) {
 			{"an hour later", time.Hour, nil, requests{2, 2, 2}},
 			{"when it was dropped", 0, stubReplies{stmt.UnfinishedByIndex: {err: errors.New("no such index")}}, requests{2, 3, 3}},
 			{"just after that", time.Second, nil, requests{2, 3, 4}},
+			{"when a check fails", time.Minute, stubReplies{stmt.HasDueIndex: {err: errDiskFull}}, requests{3, 3, 5}},
+			{"just after the failure", time.Second, nil, requests{4, 3, 6}},
 		} {
 			time.Sleep(step.after)
 			server.set(step.replies)
