@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -33,9 +34,9 @@ import (
 // synctest bubble.
 //
 // Requests go by the names in stagedStatementNames, such as "complete" or, in a named schema,
-// "public.complete". Any other statement goes by its text. There's also "prepare" followed by a
-// statement's name, "connect", "close", "BEGIN", "COMMIT", and "ROLLBACK", and one name for each
-// method of stagedGuard and stagedServer.
+// "public.complete". Any other statement goes by its text. There's also "prepare" or "close"
+// followed by a statement's name, "connect", "close", "BEGIN", "COMMIT", and "ROLLBACK", and one
+// name for each method of stagedGuard and stagedServer.
 
 var (
 	errStagedRequest  = errors.New("the request failed on purpose")
@@ -51,11 +52,17 @@ var stagedStatementNames = map[stmt.ID]string{
 	stmt.ClaimInTx: "claim in tx", stmt.ReadInTx: "read in tx", stmt.ReadUnlessWritten: "read unless written",
 	stmt.CompleteOrFail: "complete or fail", stmt.Schedule: "schedule", stmt.Locate: "locate", stmt.HasDueIndex: "has index",
 	stmt.EarliestDue: "sweep", stmt.Renew: "renew", stmt.Release: "release claim", stmt.Postpone: "postpone",
+	stmt.Links: "links", stmt.LockLinks: "lock links", stmt.DueLinks: "due links",
 }
+
+// stagedKeyList matches a statement that lists its keys. Its name is its verb, "keys", and whatever
+// follows the list, as in "DELETE keys".
+var stagedKeyList = regexp.MustCompile(`WHERE scope = \? AND id = \?(?: OR scope = \? AND id = \?)*([ A-Z0-9]*)$`)
 
 // stagedReply is the reply to one request. The zero value succeeds, but finds and changes nothing.
 type stagedReply struct {
 	row               []sqldriver.Value
+	moreRows          [][]sqldriver.Value
 	insertID, changed int64
 
 	err                     error
@@ -213,6 +220,9 @@ func newStagedStore(t *testing.T, kind Dialect, replies staging, opts ...Option)
 	s.sweeper.db = db
 	s.transactor.db = db
 	s.transactor.sweeper = &s.sweeper
+	s.dispatcher.db = db
+	s.dispatcher.batcher = &batcher{db: db} // see startBatching
+	s.dispatcher.localClaims = &s.transactor.localClaims
 	return s
 }
 
@@ -255,6 +265,9 @@ func (s *stagedStore) nameOf(text string) string {
 	if strings.HasSuffix(text, "AND 1 = 0") { // one of Verify's trial writes
 		return "trial " + strings.Fields(text)[0]
 	}
+	if _, ok := s.names[text]; !ok && stagedKeyList.MatchString(text) {
+		return strings.Fields(text)[0] + " keys" + stagedKeyList.FindStringSubmatch(text)[1]
+	}
 	return cmp.Or(s.names[text], text)
 }
 
@@ -284,6 +297,11 @@ func (s *stagedStore) requests() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.sent)
+}
+
+// count returns how often the database received the named request.
+func (s *stagedStore) count(name string) int {
+	return len(slices.DeleteFunc(s.requests(), func(sent string) bool { return sent != name }))
 }
 
 // lastArg returns the value of p when the named request, which is statement id, was last sent.
@@ -426,7 +444,7 @@ func (c stagedConn) ExecContext(ctx context.Context, text string, args []sqldriv
 
 func (c stagedConn) QueryContext(ctx context.Context, text string, args []sqldriver.NamedValue) (sqldriver.Rows, error) {
 	reply := c.store.replyTo(ctx, text, args...)
-	return &stagedRows{row: reply.row}, reply.err
+	return &stagedRows{next: reply.row, rest: reply.moreRows}, reply.err
 }
 
 type stagedStmt struct {
@@ -436,8 +454,8 @@ type stagedStmt struct {
 	text string
 }
 
-func (stagedStmt) Close() error  { return nil }
-func (stagedStmt) NumInput() int { return -1 }
+func (s stagedStmt) Close() error { return s.conn.send("close " + s.conn.store.nameOf(s.text)) }
+func (stagedStmt) NumInput() int  { return -1 }
 
 func (s stagedStmt) ExecContext(ctx context.Context, args []sqldriver.NamedValue) (sqldriver.Result, error) {
 	return s.conn.ExecContext(ctx, s.text, args)
@@ -448,19 +466,22 @@ func (s stagedStmt) QueryContext(ctx context.Context, args []sqldriver.NamedValu
 }
 
 type stagedRows struct {
-	row  []sqldriver.Value
-	read bool
+	next []sqldriver.Value // nil after the last row
+	rest [][]sqldriver.Value
 }
 
-func (r *stagedRows) Columns() []string { return make([]string, len(r.row)) }
+func (r *stagedRows) Columns() []string { return make([]string, len(r.next)) }
 func (*stagedRows) Close() error        { return nil }
 
 func (r *stagedRows) Next(row []sqldriver.Value) error {
-	if r.read || r.row == nil {
+	if r.next == nil {
 		return io.EOF
 	}
-	r.read = true
-	copy(row, r.row)
+	copy(row, r.next)
+	r.next = nil
+	if len(r.rest) > 0 {
+		r.next, r.rest = r.rest[0], r.rest[1:]
+	}
 	return nil
 }
 
