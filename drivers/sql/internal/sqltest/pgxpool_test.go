@@ -2,11 +2,15 @@ package sqltest_test
 
 import (
 	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
 	"errors"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -95,6 +99,74 @@ func TestDeadConnectionOfAPgxPoolIsClosedAlongWithTheIdleOnes(t *testing.T) {
 				t.Errorf("got %v, %d dials, and %d idle connections; want ErrSilent, a second dial with the pool's hook, and none", err, dials.Load(), idle)
 			}
 		})
+	}
+}
+
+// The pool is closed, so only a connection that bypasses it reaches the dial function.
+func TestSessionCheckDialsOutsideAPgxPoolWithItsSettingsAndHook(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ isNative, hasHook bool }{
+		"behind a sql.DB": {false, true},
+		"used directly":   {true, true},
+		"without a hook":  {false, false},
+	} {
+		var dialed, hooked atomic.Bool
+		config, err := pgxpool.ParseConfig("host=127.0.0.1 sslmode=disable")
+		testenv.Must(t, err)
+		config.ConnConfig.DialFunc = func(context.Context, string, string) (net.Conn, error) {
+			dialed.Store(true)
+			return nil, errRequestFailed
+		}
+		if c.hasHook {
+			config.BeforeConnect = func(context.Context, *pgx.ConnConfig) error {
+				hooked.Store(true)
+				return nil
+			}
+		}
+		closed, err := pgxpool.NewWithConfig(t.Context(), config)
+		testenv.Must(t, err)
+		closed.Close()
+
+		synctest.Test(t, func(t *testing.T) {
+			connector := stdlib.GetPoolConnector(closed)
+			db := sqlx.NewDb(sql.OpenDB(connector), "pgx")
+			defer db.Close()
+			var native *sqlconn.Native
+			if c.isNative {
+				native = &sqlconn.Native{
+					Stats:     func() sql.DBStats { return sql.DBStats{MaxOpenConnections: 1, InUse: 1} },
+					Connector: func() sqldriver.Connector { return connector },
+				}
+			}
+			pool := sqlconn.NewPool(sqlconn.Config{DB: db, Native: native, Server: idleServer{}, Pgx: true})
+
+			conn, err := pool.Reserve(t.Context())
+			testenv.Must(t, err)
+			testenv.Must(t, conn.DoAutocommit(t.Context(), func(context.Context) error {
+				time.Sleep(wait.ReplyTimeout + time.Second) // long enough to start a check
+				return nil
+			}))
+			conn.Release()
+			time.Sleep(2 * time.Minute) // lets the watchdog finish
+
+			if !dialed.Load() || hooked.Load() != c.hasHook || pool.BorrowsFromPgxPool() == c.isNative {
+				t.Errorf("%s: dialed: %t, called the hook: %t, borrows from the pool: %t", name, dialed.Load(), hooked.Load(), pool.BorrowsFromPgxPool())
+			}
+		})
+	}
+}
+
+func TestOnlyAnIntactPgxPoolIsInspected(t *testing.T) {
+	t.Parallel()
+	for name, connector := range map[string]sqldriver.Connector{
+		"no pool":                       stdlib.GetConnector(pgx.ConnConfig{}),
+		"a pool whose inspection fails": stdlib.GetPoolConnector(new(pgxpool.Pool)),
+	} {
+		db := sqlx.NewDb(sql.OpenDB(connector), "pgx")
+		if sqlconn.NewPool(sqlconn.Config{DB: db, Pgx: true}).BorrowsFromPgxPool() {
+			t.Errorf("%s: the store takes the connector for a pool's", name)
+		}
+		testenv.Must(t, db.Close())
 	}
 }
 
