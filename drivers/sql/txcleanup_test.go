@@ -235,16 +235,24 @@ func TestCallLeavesNoTimeoutRunning(t *testing.T) {
 	})
 }
 
-func TestLimitOfACommitOnSQLiteCanBeStopped(t *testing.T) {
+// A timer that keeps running would hold on to each call's memory for a whole lease.
+func TestCommitOnSQLiteStopsItsTimeLimit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStagedStore(t, SQLite, nil)
-		o, err := s.db.newTx(t.Context(), &s.db.pool)
+		var o *storeTx
+		// Releasing the connection would cancel it too, so keep the call from doing that.
+		s.stage(staging{"COMMIT": {{first: func(context.Context) { o.ended = true }}}})
+		_, err := s.call(t.Context(), "order", func(ctx context.Context) error {
+			o = txFromContext(ctx, driver.TransactionKey{}).begunBy
+			return nil
+		})
 		testenv.Must(t, err)
-		defer o.end()
-		ctx, stop := o.commitContext(time.Second)
-		stop()
-		time.Sleep(2 * minCommitTimeout)
-		wantExactly(t, ctx.Err())
+		defer o.conn.Release()
+
+		time.Sleep(2 * stagedClaim("order").Lease)
+		if err := o.conn.Context().Err(); err != nil {
+			t.Errorf("got %v, so the time limit fired after the commit", err)
+		}
 	})
 }

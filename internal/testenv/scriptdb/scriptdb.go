@@ -32,6 +32,10 @@ type Reply struct {
 	Err     error // returned instead of the rows
 	RowsErr error // returned after the rows
 
+	// CloseErr is returned when the rows are closed. It's how a reader that stops after the first
+	// row learns that the rest of the reply was lost.
+	CloseErr error
+
 	Result driver.Result // for a statement without rows; by default, it changed none
 
 	// Next, if set, replaces this reply once it was used.
@@ -43,6 +47,12 @@ func Row(values ...driver.Value) Reply { return Reply{Rows: [][]driver.Value{val
 
 // Rows returns a reply with any number of rows.
 func Rows(rows ...[]driver.Value) Reply { return Reply{Rows: rows} }
+
+// FailingOnClose returns a copy of r whose rows can be read, but return err when they're closed.
+func (r Reply) FailingOnClose(err error) Reply {
+	r.CloseErr = err
+	return r
+}
 
 // DB is a pool of connections to a scripted database.
 type DB struct {
@@ -203,7 +213,7 @@ func (r *rows) Columns() []string { return r.left.Columns }
 
 func (r *rows) Close() error {
 	r.db.countUnclosed(-1)
-	return nil
+	return r.left.CloseErr
 }
 
 func (r *rows) Next(row []driver.Value) error {

@@ -25,12 +25,12 @@ var ownToken, otherToken = driver.Token{1}, driver.Token{2}
 
 // execResult is the server's reply to a write.
 type execResult struct {
-	insertID, changed int64
-	insertIDErr       error
+	insertID, changed       int64
+	insertIDErr, changedErr error
 }
 
 func (r execResult) LastInsertId() (int64, error) { return r.insertID, r.insertIDErr }
-func (r execResult) RowsAffected() (int64, error) { return r.changed, nil }
+func (r execResult) RowsAffected() (int64, error) { return r.changed, r.changedErr }
 
 func wrote(insertID, changed int64) scriptdb.Reply {
 	return scriptdb.Reply{Result: execResult{insertID: insertID, changed: changed}}
@@ -174,6 +174,9 @@ func TestBatchConfirmsOnlyTheOutcomesThatItStored(t *testing.T) {
 		},
 		"all, with a trigger": {
 			script: scriptdb.Script{updateStatement: wrote(0, 2), timesQuery: endedAt(batchTime, batchTime)}, want: []memberResult{written, written},
+		},
+		"an unreadable row count": {
+			script: scriptdb.Script{updateStatement: {Result: execResult{insertID: batchTime, changed: 2, changedErr: errRejected}}}, err: errRejected,
 		},
 		"a failed update":        {script: scriptdb.Script{updateStatement: rejected}, err: errRejected},
 		"a failed read after it": {script: scriptdb.Script{updateStatement: wrote(batchTime, 1), timesQuery: rejected}, err: driver.ErrUnknown},

@@ -98,6 +98,7 @@ func TestOnlyTheIdleHolderOfALockIsKilled(t *testing.T) {
 		"a busy holder":    {scriptdb.Row(17), processList(process{id: "17", command: "Query"}, bystander), true, false, nil},
 		"no holder":        {scriptdb.Row(nil), rejected, false, false, nil},
 		"a failed search":  {rejected, processList(idle), false, false, errRejected},
+		"a broken reply":   {scriptdb.Row(17).FailingOnClose(errRejected), processList(idle), false, false, errRejected},
 		"hidden processes": {scriptdb.Row(17), rejected, false, false, errRejected},
 	} {
 		db := scriptdb.Open(t, scriptdb.Script{"IS_USED_LOCK('idem:42')": c.holder, showProcessListSQL: c.processes, "KILL CONNECTION 17": {}})

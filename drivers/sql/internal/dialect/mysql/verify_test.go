@@ -125,6 +125,7 @@ func TestVerifyReportsEachRiskAndEachFailedCheck(t *testing.T) {
 		"unreadable variables":        {scriptdb.Script{variablesQuery: rejected}, failed},
 		"a malformed variable":        {variables(nil, nil), verdicts.Want{Failure: "Scan"}},
 		"an unreadable binlog_format": {scriptdb.Script{binlogQuery: rejected}, failed},
+		"a broken binlog_format":      {scriptdb.Script{binlogQuery: byStatement.FailingOnClose(errRejected)}, failed},
 		"a malformed column":          {scriptdb.Script{columnsQuery: scriptdb.Row("scope")}, unchecked},
 		"a malformed key":             {scriptdb.Script{keysQuery: scriptdb.Row("PRIMARY")}, unchecked},
 		"a broken connection":         {scriptdb.Script{keysQuery: {Err: io.EOF}}, verdicts.Want{Failure: "EOF"}},

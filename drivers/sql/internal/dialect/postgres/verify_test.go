@@ -112,6 +112,7 @@ func TestVerifyReportsEachRiskAndEachFailedCheck(t *testing.T) {
 		"a partial standby list":       {scriptdb.Script{standbysQuery: {RowsErr: errRejected}}, unchecked},
 		"a failed probe":               {scriptdb.Script{firstPIDQuery: rejected}, failed},
 		"a failed second probe":        {scriptdb.Script{secondPIDQuery: rejected}, failed},
+		"a broken second probe":        {scriptdb.Script{secondPIDQuery: scriptdb.Row(1).FailingOnClose(errRejected)}, failed},
 		"a failed probe, and no fsync": {scriptdb.Script{firstPIDQuery: rejected, durabilityQuery: scriptdb.Row("on", "off", false)}, failed},
 		"a failed BEGIN":               {scriptdb.Script{"BEGIN": rejected}, failed},
 		"a failed ROLLBACK":            {scriptdb.Script{"ROLLBACK": rejected}, failed},
