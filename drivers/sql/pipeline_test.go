@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
@@ -112,5 +113,32 @@ func TestConnectionThatDiedBeforeThePipelinedCommitIsAConflict(t *testing.T) {
 		})
 		wantExactly(t, err, driver.ErrConflict)
 		testenv.WantMessage(t, err, "was not committed")
+	})
+}
+
+// An aborted request also fails with an error, but the server may have run its COMMIT by then.
+func TestPipelinedCommitThatFailsOnAnAbandonedConnectionIsUnknown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var conn *sqlconn.Conn
+		failure := stagedFailure
+		// Abandon the connection through a second request, because the watchdog would also wake the
+		// caller, which could then return before the failure arrives.
+		failure.first = func(ctx context.Context) {
+			impatient, cancel := context.WithTimeout(ctx, time.Millisecond)
+			defer cancel()
+			_ = conn.Do(impatient, func(context.Context) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+		}
+
+		pool := &stagedNativePool{pipelines: true}
+		s := pool.newStore(t, pool, staging{"public.complete or fail": {failure}})
+		_, err := s.call(t.Context(), "order", func(ctx context.Context) error {
+			conn = txFromContext(ctx, driver.TransactionKey{}).begunBy.conn
+			return nil
+		})
+		wantExactly(t, err, driver.ErrUnknown)
 	})
 }
