@@ -16,11 +16,12 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// These addresses only name the nodes. No connection is ever made to them.
+// These addresses only name the nodes. No connection is ever made to them. They have no host,
+// because go-redis 9.19 would remove a loopback address.
 const (
-	firstMaster  = "127.0.0.1:1"
-	secondMaster = "127.0.0.1:2"
-	emptyMaster  = "127.0.0.1:3" // it has no slots yet
+	firstMaster  = ":1"
+	secondMaster = ":2"
+	emptyMaster  = ":3" // it has no slots yet
 )
 
 // fakeCluster has two masters with half of the slots each. Every node replies with its own address.
