@@ -81,7 +81,7 @@ func TestMostClaimsDoNotSweep(t *testing.T) {
 
 // childCountingContext counts the contexts that were derived from it and are still active.
 type childCountingContext struct {
-	context.Context //nolint:containedctx // childCountingContext implements context.Context
+	context.Context
 
 	done     chan struct{}
 	children atomic.Int64

@@ -40,7 +40,7 @@ func stageFitSchema(s *stagedStore) {
 func wantVerifyWarnings(t *testing.T, res driver.VerifyResult, texts ...string) {
 	t.Helper()
 	texts = append([]string{settingsWarning}, texts...)
-	matches := func(warning, text string) bool { return strings.Contains(warning, text) }
+	matches := strings.Contains
 	if !slices.EqualFunc(res.Warnings, texts, matches) {
 		t.Errorf("got the warnings %q, want %q", res.Warnings, texts)
 	}
