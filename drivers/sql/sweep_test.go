@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,7 +68,7 @@ func TestSweepReturnsWhereRowsMayBeLeft(t *testing.T) {
 	}
 }
 
-func TestMostClaimsDoNotSweep(t *testing.T) {
+func TestClaimDoesNotSweepIfSweepsAreOffOrRare(t *testing.T) {
 	t.Parallel()
 	for _, every := range []int{0, math.MaxInt32} {
 		server := newStubServer(t, SQLite, nil, WithSweep(every))
@@ -79,21 +78,6 @@ func TestMostClaimsDoNotSweep(t *testing.T) {
 	}
 }
 
-// childCountingContext counts the contexts that were derived from it and are still active.
-type childCountingContext struct {
-	context.Context
-
-	done     chan struct{}
-	children atomic.Int64
-}
-
-func (c *childCountingContext) Done() <-chan struct{} { return c.done }
-
-func (c *childCountingContext) AfterFunc(func()) (stop func() bool) {
-	c.children.Add(1)
-	return func() bool { return c.children.Add(-1) >= 0 }
-}
-
 func TestQuickSweepLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	for _, d := range []Dialect{SQLite, PostgreSQL} {
@@ -101,7 +85,7 @@ func TestQuickSweepLeavesNothingBehind(t *testing.T) {
 			const sweeps = 2 * failuresToReport
 			server := sweptServer(t, d, nil)
 			server.store.DB().SetMaxOpenConns(1)
-			ctx := &childCountingContext{Context: t.Context(), done: make(chan struct{})}
+			ctx := testenv.CountChildren(t.Context())
 			for range sweeps {
 				if took := server.timeSweep(ctx); took != 0 {
 					t.Errorf("%v: the claim waited for %v", d, took)
@@ -110,7 +94,7 @@ func TestQuickSweepLeavesNothingBehind(t *testing.T) {
 
 			server.wantSweeps(t, sweeps)
 			server.log.WantLines(t, 0)
-			if n := ctx.children.Load(); n != 0 {
+			if n := ctx.Children(); n != 0 {
 				t.Errorf("%v: %d contexts are still active", d, n)
 			}
 		})

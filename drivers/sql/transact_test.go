@@ -3,8 +3,6 @@ package idemsql
 import (
 	"context"
 	"errors"
-	"io"
-	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -226,40 +224,25 @@ func TestConfirmationChangesTheRecordAndChangesItBack(t *testing.T) {
 	})
 }
 
-// loginDialer connects to a PostgreSQL server that accepts the login, and ignores everything else.
-type loginDialer struct{}
-
-func (loginDialer) Dial(string, string) (net.Conn, error) {
-	const authenticatedAndReady = "R\x00\x00\x00\x08\x00\x00\x00\x00" + "Z\x00\x00\x00\x05I"
-	client, server := net.Pipe()
-	go func() { _, _ = io.Copy(io.Discard, server) }()
-	go func() { _, _ = io.WriteString(server, authenticatedAndReady) }()
-	return client, nil
-}
-
-func (d loginDialer) DialTimeout(network, address string, _ time.Duration) (net.Conn, error) {
-	return d.Dial(network, address)
-}
-
 // On a dead connection, lib/pq ignores a statement's context, so the store has to notice when that
 // context is done. Package sqlconn tests what happens then.
 func TestFunctionsContextIsWatchedWhileItRunsOnLibPQ(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		conn, err := pq.DialOpen(loginDialer{}, "user=idem sslmode=disable")
+		conn, err := pq.DialOpen(testenv.AcceptedLogin{}, "user=idem sslmode=disable")
 		testenv.Must(t, err)
 		defer conn.Close()
 		s := newStagedStore(t, PostgreSQL, nil)
 		s.wrapped = conn
 
-		caller := &childCounter{Context: t.Context()}
-		var whileRunning int
+		caller := testenv.CountChildren(t.Context())
+		var whileRunning int64
 		_, err = s.call(caller, "order", func(context.Context) error {
-			whileRunning = caller.children
+			whileRunning = caller.Children()
 			return nil
 		})
-		if err != nil || whileRunning != 1 || caller.children != 0 {
-			t.Errorf("got %v, with %d watchers during the function and %d after it; want 1 and 0", err, whileRunning, caller.children)
+		if err != nil || whileRunning != 1 || caller.Children() != 0 {
+			t.Errorf("got %v, with %d watchers during the function and %d after it; want 1 and 0", err, whileRunning, caller.Children())
 		}
 	})
 }

@@ -67,24 +67,6 @@ func TestCallStopsWaitingForAnotherCallInItsTransaction(t *testing.T) {
 	}
 }
 
-// childCounter counts the derived contexts and the callbacks that are waiting for it to be done.
-type childCounter struct {
-	context.Context
-
-	children int
-}
-
-// Value hides the embedded context, with which package context would register a child directly.
-func (*childCounter) Value(any) any { return nil }
-
-func (c *childCounter) AfterFunc(func()) (stop func() bool) {
-	c.children++
-	return func() bool {
-		c.children--
-		return true
-	}
-}
-
 func TestCallThatGetsItsTurnLeavesNoTimeoutRunning(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -92,9 +74,9 @@ func TestCallThatGetsItsTurnLeavesNoTimeoutRunning(t *testing.T) {
 		testenv.Must(t, tx.lock(t.Context()))
 		time.AfterFunc(time.Second, tx.unlock)
 
-		ctx := &childCounter{Context: t.Context()}
-		if err := tx.lock(ctx); err != nil || ctx.children != 0 {
-			t.Errorf("got %v and %d running timeouts, want neither", err, ctx.children)
+		ctx := testenv.CountChildren(t.Context())
+		if err := tx.lock(ctx); err != nil || ctx.Children() != 0 {
+			t.Errorf("got %v and %d running timeouts, want neither", err, ctx.Children())
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	sqldriver "database/sql/driver"
 	"io"
 	"net"
-	"strings"
 	"testing"
 	"time"
 
@@ -76,28 +75,6 @@ func TestConnectionsOfPgxAndOfAnEmbeddedDatabaseAreNotCached(t *testing.T) {
 	}
 }
 
-// acceptedLogin is both a dialer for lib/pq and its socket, on which PostgreSQL accepts the login.
-type acceptedLogin struct {
-	net.Conn
-
-	reply io.Reader
-}
-
-func openPQConn(t *testing.T) sqldriver.Conn {
-	t.Helper()
-	const authenticationOK, readyForQuery = "R\x00\x00\x00\x08\x00\x00\x00\x00", "Z\x00\x00\x00\x05I"
-	conn, err := pq.DialOpen(acceptedLogin{reply: strings.NewReader(authenticationOK + readyForQuery)}, "host=127.0.0.1 user=app sslmode=disable")
-	testenv.Must(t, err)
-	return conn
-}
-
-func (l acceptedLogin) Dial(string, string) (net.Conn, error)                       { return l, nil }
-func (l acceptedLogin) DialTimeout(string, string, time.Duration) (net.Conn, error) { return l, nil }
-func (l acceptedLogin) Read(b []byte) (int, error)                                  { return l.reply.Read(b) }
-func (acceptedLogin) Write(b []byte) (int, error)                                   { return len(b), nil }
-func (acceptedLogin) SetDeadline(time.Time) error                                   { return nil }
-func (acceptedLogin) Close() error                                                  { return nil }
-
 func TestStoreKnowsWhatToCloseToInterruptEachClient(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -112,7 +89,8 @@ func TestStoreKnowsWhatToCloseToInterruptEachClient(t *testing.T) {
 	})
 	testenv.Must(t, err)
 	defer socket.Close()
-	pqConn := openPQConn(t)
+	pqConn, err := pq.DialOpen(testenv.AcceptedLogin{}, "host=127.0.0.1 user=app sslmode=disable")
+	testenv.Must(t, err)
 
 	for name, c := range map[string]struct {
 		conn           sqldriver.Conn

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/wait"
 )
 
@@ -157,21 +157,6 @@ func TestOnlyASampleOnAnExtraConnectionIsReportedAsAbandoned(t *testing.T) {
 	}
 }
 
-// parentContext counts the contexts that were derived from it and not canceled.
-type parentContext struct {
-	context.Context
-
-	done     chan struct{}
-	children atomic.Int64
-}
-
-func (c *parentContext) Done() <-chan struct{} { return c.done }
-
-func (c *parentContext) AfterFunc(func()) (stop func() bool) {
-	c.children.Add(1)
-	return func() bool { return c.children.Add(-1) >= 0 }
-}
-
 func TestWatchdogsWorkCancelsTheContextsThatItDerives(t *testing.T) {
 	t.Parallel()
 	check := func(ctx context.Context, p *Pool) { p.checkSessions(ctx, true, func(*sessionReport) {}) }
@@ -189,9 +174,9 @@ func TestWatchdogsWorkCancelsTheContextsThatItDerives(t *testing.T) {
 			pool := s.newPool(c.size)
 			defer s.borrow(pool).Release()
 
-			parent := &parentContext{Context: t.Context(), done: make(chan struct{})}
+			parent := testenv.CountChildren(t.Context())
 			c.work(parent, pool)
-			if left := parent.children.Load(); left != 0 {
+			if left := parent.Children(); left != 0 {
 				t.Errorf("%d contexts were not canceled", left)
 			}
 		})
