@@ -33,6 +33,10 @@ import (
 // request ends, so it can stage failures that a server produces only by chance, and it can run in a
 // synctest bubble.
 //
+// Use it for calls, transactions, and batches, where the order of requests matters. It must run in a
+// bubble, and its guard and sessions are fakes too. For sweeps, listings, and migrations, use a
+// [stubServer]. To test New, or a package that has no store, use package scriptdb.
+//
 // Requests go by the names in stagedStatementNames, such as "complete" or, in a named schema,
 // "public.complete". Any other statement goes by its text. There's also "prepare" or "close"
 // followed by a statement's name, "connect", "close", "BEGIN", "COMMIT", and "ROLLBACK", and one

@@ -24,6 +24,11 @@ import (
 
 // stubServer is a database that replies as a test tells it to. Unlike package scriptdb, it
 // recognizes the store's statements by their IDs, remembers their arguments, and can be slow.
+//
+// Use it for sweeps, listings, and migrations. Unlike a [stagedStore], it matches any statement by
+// its ID or part of its text, ends a slow reply when the context is done, can fail after sending
+// rows, and needs no bubble. Its store can't run Transact, so use a stagedStore for calls and
+// transactions.
 type stubServer struct {
 	store *Store
 	log   testenv.Log
