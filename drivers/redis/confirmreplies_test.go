@@ -244,6 +244,9 @@ func TestUndoneClaimLeavesNoContextActive(t *testing.T) {
 	if _, err := store.Claim(context.WithoutCancel(t.Context()), claimOf("pay-1")); !errors.Is(err, driver.ErrBusy) {
 		t.Errorf("got %v, want ErrBusy", err)
 	}
+	if len(client.done) == 0 {
+		t.Error("no request had a time limit")
+	}
 	for i, done := range client.done {
 		select {
 		case <-done:

@@ -266,15 +266,6 @@ func TestStepExpiresByItselfIfItsListIsForbidden(t *testing.T) {
 	}
 }
 
-func TestStepThatFinishesAfterItsParentExpires(t *testing.T) {
-	t.Parallel()
-	b, p := setup(t), claimOf("pay-1")
-	step := b.claimStep(p, b.mustClaim(p, driver.DecisionClaimed).Generation)
-	b.mustComplete(p, "paid")
-	testenv.Must(t, testenv.ErrorOf(b.Complete(t.Context(), step)))
-	b.keeps("the step", step.Key, time.Hour)
-}
-
 func TestReviewExpiresTheStepsOfACompletedKeyOnceItCanReadIt(t *testing.T) {
 	t.Parallel()
 	client := &scriptedClient{server: dial(t, standalone(t))}

@@ -55,6 +55,7 @@ func TestKeyThatFinishesWhileItIsPostponedLeavesTheIndex(t *testing.T) {
 	if err != nil || res.Postponed {
 		t.Errorf("got %+v and %v, want no change", res, err)
 	}
+	h.wantEntries("after the key finished", unfinishedIndex)
 }
 
 func TestCountReportsTheOldestEntryOfAShardAlthoughOneIsDamaged(t *testing.T) {

@@ -136,7 +136,8 @@ func TestListRefusesAnInvalidRequestAndReportsAFailedScan(t *testing.T) {
 	}
 }
 
-func TestListKeepsToItsScopeOrKeySpace(t *testing.T) {
+// A driver may ignore a key space, so a listing without a state may include other scopes.
+func TestListKeepsToItsScopeAndWithAStateToItsKeySpace(t *testing.T) {
 	t.Parallel()
 	client := &scriptedClient{server: dial(t, standalone(t))}
 	b := client.newStore(t)

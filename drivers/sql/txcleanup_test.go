@@ -170,7 +170,7 @@ func TestCommitOnAServerMayOutlastTheLease(t *testing.T) {
 	})
 }
 
-func TestLargeOutcomeHasTimeToUpload(t *testing.T) {
+func TestLargeOutcomeInATransactionHasTimeToUpload(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newStagedStore(t, PostgreSQL, staging{"public.complete": {stagedAfter(20*time.Second, stagedWrite)}})
