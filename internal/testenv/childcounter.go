@@ -8,7 +8,7 @@ import (
 // ChildCounter is a context that counts the derived contexts and callbacks that are waiting for it,
 // so that a test can check that they were all canceled. It's never done itself.
 type ChildCounter struct {
-	context.Context //nolint:containedctx // ChildCounter implements context.Context
+	context.Context
 
 	done     chan struct{}
 	children atomic.Int64
