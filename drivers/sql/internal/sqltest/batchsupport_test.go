@@ -171,8 +171,12 @@ func (s server) overMortalNetwork(t *testing.T, b *testStore) (*testStore, *mort
 	if s.isMySQL() {
 		config, err := mysql.ParseDSN(b.path)
 		testenv.Must(t, err)
-		config.DialFunc = network.DialContext
-		config.Logger = new(mysql.NopLogger)
+		// The oldest supported client has no DialFunc field.
+		protocol := config.Net
+		config.Net = "mortal-" + newID()
+		mysql.RegisterDialContext(config.Net, func(ctx context.Context, address string) (net.Conn, error) {
+			return network.DialContext(ctx, protocol, address)
+		})
 		connector, err := mysql.NewConnector(config)
 		testenv.Must(t, err)
 		db = sql.OpenDB(connector)
