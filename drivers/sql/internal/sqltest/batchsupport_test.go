@@ -10,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
 	"github.com/jmoiron/sqlx"
 	"github.com/lib/pq"
 
@@ -162,30 +161,15 @@ func (c *mortalConn) Close() error {
 	return c.Conn.Close()
 }
 
-// overMortalNetwork returns a copy of b whose pool has one connection. Call onlyFullBatches or
-// claimFullBatch to open its store.
+// overMortalNetwork returns a copy of b, which must be on PostgreSQL, whose pool has one connection.
+// Call onlyFullBatches or claimFullBatch to open its store.
 func (s server) overMortalNetwork(t *testing.T, b *testStore) (*testStore, *mortalNetwork) {
 	t.Helper()
 	network := new(mortalNetwork)
-	var db *sql.DB
-	if s.isMySQL() {
-		config, err := mysql.ParseDSN(b.path)
-		testenv.Must(t, err)
-		// The oldest supported client has no DialFunc field.
-		protocol := config.Net
-		config.Net = "mortal-" + newID()
-		mysql.RegisterDialContext(config.Net, func(ctx context.Context, address string) (net.Conn, error) {
-			return network.DialContext(ctx, protocol, address)
-		})
-		connector, err := mysql.NewConnector(config)
-		testenv.Must(t, err)
-		db = sql.OpenDB(connector)
-	} else {
-		connector, err := pq.NewConnector(b.path)
-		testenv.Must(t, err)
-		connector.Dialer(network)
-		db = sql.OpenDB(connector)
-	}
+	connector, err := pq.NewConnector(b.path)
+	testenv.Must(t, err)
+	connector.Dialer(network)
+	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { _ = db.Close() })
 	return &testStore{t: t, db: sqlx.NewDb(db, s.driver), path: b.path, table: b.table, opts: b.opts}, network
