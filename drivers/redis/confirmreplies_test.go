@@ -49,7 +49,9 @@ func TestClaimIsUndoneUnlessEveryWaitConfirmsIt(t *testing.T) {
 		if !errors.Is(err, driver.ErrBusy) || errors.Is(err, context.DeadlineExceeded) != (c.message == "deadline") || errors.Is(err, context.Canceled) {
 			t.Errorf("%s: got %v, want ErrBusy, and only its cause's context error", name, err)
 		}
-		b.on(server).mustClaim(atMostOnceOf("pay-1"), driver.DecisionClaimed)
+		if retry := b.on(server).mustClaim(atMostOnceOf("pay-1"), driver.DecisionClaimed); retry.Attempt != 1 {
+			t.Errorf("%s: the retry is attempt %d, want 1 because the function never ran", name, retry.Attempt)
+		}
 	}
 }
 

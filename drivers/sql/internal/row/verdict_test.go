@@ -154,3 +154,20 @@ func TestTakeoverIsAllowedOnlyFromTheTimeThatItsReasonHolds(t *testing.T) {
 		}
 	}
 }
+
+// Once the retention ends, the key is free or expired, so a write that was decided earlier must not
+// apply anymore.
+func TestUnknownOutcomeMayBeReplacedOnlyUntilItsRetentionEnds(t *testing.T) {
+	t.Parallel()
+	const end, retention = 1000, 500
+	for name, r := range map[string]Record{
+		"an expired lease":    {State: driver.StateClaimed, LeaseEnd: us(end)},
+		"an uncertain record": {State: driver.StateUncertain, EndedAt: us(end)},
+	} {
+		r.OnLapse, r.Retention, r.Tombstone = driver.Uncertain, us(retention), us(0)
+		r.Now, r.Unit = end+1, time.Microsecond
+		if state, _, until := r.StateAndPeriod(); state != driver.StateUncertain || until != end+retention {
+			t.Errorf("%s: got %v until %d, want it to be uncertain until %d", name, state, until, end+retention)
+		}
+	}
+}

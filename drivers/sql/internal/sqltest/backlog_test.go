@@ -308,5 +308,8 @@ func TestUnfinishedKeysAreFoundAndPostponedWithoutTheIndexAndWithSafeUpdates(t *
 		if res, err := resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: first.Key.Scope, Limit: 5}); err != nil || len(res.Keys) != 1 {
 			t.Errorf("Unfinished returned %d keys and %v, want the second", len(res.Keys), err)
 		}
+		if res, err := resumer.Unfinished(t.Context(), driver.UnfinishedParams{Scope: "another scope", Limit: 5}); err != nil || len(res.Keys) != 0 {
+			t.Errorf("Unfinished returned %d keys and %v for another scope, want none", len(res.Keys), err)
+		}
 	})
 }

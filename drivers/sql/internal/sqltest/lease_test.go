@@ -47,6 +47,22 @@ func TestFenceRisesAlthoughTheClockWasSetBack(t *testing.T) {
 	}
 }
 
+func TestFenceRisesAlthoughAServersClockWasSetBack(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		b, first := s.open(t), claimOf("x")
+		before := b.mustClaim(first, driver.DecisionClaimed).Fence + time.Hour.Microseconds()
+		testenv.Must(t, testenv.ErrorOf(b.Release(t.Context(), releaseOf(first))))
+		b.db.MustExec(b.db.Rebind("UPDATE "+b.table+" SET fence = ?"), before)
+
+		granted := b.mustClaim(claimOf("x"), driver.DecisionClaimed).Fence
+		if stored := b.inspect("x").Fence; granted <= before || stored != granted {
+			t.Errorf("the claim returned the fence %d and stored %d, want the same one above %d", granted, stored, before)
+		}
+	})
+}
+
 func TestReleaseKeepsTheFingerprint(t *testing.T) {
 	t.Parallel()
 	s := setup(t)

@@ -60,6 +60,21 @@ func TestPurgeRemovesOnlyWhatNoRetryNeeds(t *testing.T) {
 	}
 }
 
+func TestRecordsAndStepsShareThePurgeLimit(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.table = idemsql.DefaultTable
+	p := claimOf("order")
+	b.claimWithStep(p)
+	b.db.MustExec("UPDATE idem_records SET purge_at = 1 WHERE token = ?", p.Token[:])
+	b.makeCleanupDue()
+	for _, want := range []int{1, 1, 0} {
+		if got, err := b.Purge(t.Context(), driver.PurgeParams{Limit: 1}); err != nil || got.Purged != want {
+			t.Fatalf("got %+v and %v, want Purged=%d", got, err, want)
+		}
+	}
+}
+
 // A second Forget couldn't find the task either, so an error would only hide that the key is free.
 func TestKeyIsForgottenAlthoughItsEraseTaskCannotBeCleared(t *testing.T) {
 	t.Parallel()
