@@ -3,6 +3,7 @@ package sqltest_test
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -31,7 +32,11 @@ func TestSearchFindsOnlyTheRowsThatMeetAllItsConditions(t *testing.T) {
 		d.checkNumbers()
 		d.checkPurge()
 		d.checkBatchedSearches()
-		if d.dialect.Name == "postgres" {
+		switch d.dialect.Name {
+		case "mysql":
+			d.checkReplayOnReadOnlyServer()
+			d.checkSearchForTransaction()
+		case "postgres":
 			d.checkSearchForRecordOfMark()
 			d.checkReadOfLockedKey()
 			d.exec("DROP INDEX " + d.name + "_due") // another half of stmt.Unfinished takes over
@@ -154,12 +159,16 @@ func (d *dialectTable) checkNumbers() {
 		want      string
 	}{
 		"Count":                    {statement: stmt.Count, to: 1, want: "[[4]]"},
+		"HasOpenIndex":             {statement: stmt.HasOpenIndex, to: 1, want: "[[0]]"},
 		"DueAt":                    {statement: stmt.DueAt, id: "2", to: 1, want: "[[3000]]"},
 		"DueAt of a finished key":  {statement: stmt.DueAt, id: "1", to: 1, want: "[]"},
 		"EarliestDue":              {statement: stmt.EarliestDue, since: 2000, from: 1, to: 4, want: "[[3000 3001 3002]]"},
 		"EarliestDue with nothing": {statement: stmt.EarliestDue, since: 5000, from: 1, to: 4, want: "[[<nil> <nil> <nil>]]"},
 	} {
-		st, _ := d.statement(c.statement)
+		st, ok := d.statement(c.statement)
+		if !ok {
+			continue
+		}
 		got := d.query(st.SQL, st.Bind(d.args("b", c.id, dueSince(c.since)))...)
 		for i := range got {
 			got[i] = got[i][c.from:c.to]
@@ -234,12 +243,36 @@ func (d *dialectTable) checkSearchForRecordOfMark() {
 // While another transaction holds a key's lock, the key's record may be outdated.
 func (d *dialectTable) checkReadOfLockedKey() {
 	d.t.Helper()
-	other, err := d.db.Beginx()
-	testenv.Must(d.t, err)
+	other := d.begin()
 	defer func() { _ = other.Rollback() }()
 	st, _ := d.statement(stmt.ReadInTx)
-	_, err = other.ExecContext(d.t.Context(), st.SQL, st.Bind(d.args("b", "3", nil))...)
+	_, err := other.ExecContext(d.t.Context(), st.SQL, st.Bind(d.args("b", "3", nil))...)
 	testenv.Must(d.t, err)
 
 	d.wantFound("ReadInTx of a locked key", stmt.ReadInTx, "3", nil, "no record")
+}
+
+// Other tests share the server, so this one replaces each global variable instead of setting it.
+func (d *dialectTable) checkReplayOnReadOnlyServer() {
+	d.t.Helper()
+	st, _ := d.statement(stmt.Replay)
+	for _, variable := range []string{"@@global.read_only", "@@global.innodb_read_only"} {
+		if got := d.query(strings.ReplaceAll(st.SQL, variable, "1"), st.Bind(d.args("b", "2", nil))...); len(got) > 0 {
+			d.t.Errorf("Replay returned a record although %s was on", variable)
+		}
+	}
+}
+
+// To end an orphaned transaction, the store looks for the lock that its claim took.
+func (d *dialectTable) checkSearchForTransaction() {
+	d.t.Helper()
+	st, _ := d.statement(stmt.ClaimInTx)
+	id := rand.Int64() // all tests share the server's locks
+	d.exec(st.SQL, st.Bind(d.args("new", "1", argumentValues{param.TxLockID: id}))...)
+
+	var held bool
+	testenv.Must(d.t, d.tx.GetContext(d.t.Context(), &held, "SELECT RELEASE_LOCK(?) <=> 1", fmt.Sprint("idem:", id)))
+	if !held {
+		d.t.Error("ClaimInTx didn't take the lock that identifies its transaction")
+	}
 }

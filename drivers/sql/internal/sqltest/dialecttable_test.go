@@ -29,8 +29,8 @@ const (
 	anotherToken = "some other run's"
 )
 
-// dialectTable lets a test insert any rows, and send a dialect's statements without a store. All
-// of that happens in one transaction, which is never committed.
+// dialectTable lets a test insert any rows, and send a dialect's statements without a store. It
+// uses a transaction, so that the database doesn't flush each write.
 type dialectTable struct {
 	t       *testing.T
 	dialect *dialect.Dialect
@@ -53,15 +53,22 @@ func onDialectTables(t *testing.T, test func(*testing.T, *dialectTable)) {
 			} else {
 				b = setup(t)
 			}
-			tx, err := b.db.Beginx()
-			testenv.Must(t, err)
-			defer func() { _ = tx.Rollback() }()
 
-			table := &dialectTable{t: t, dialect: d, name: cmp.Or(b.table, idemsql.DefaultTable), db: b.db, tx: tx, began: time.Now()}
-			testenv.Must(t, tx.GetContext(t.Context(), &table.now, "SELECT "+d.Now))
+			table := &dialectTable{t: t, dialect: d, name: cmp.Or(b.table, idemsql.DefaultTable), db: b.db, began: time.Now()}
+			table.tx = table.begin()
+			testenv.Must(t, table.tx.GetContext(t.Context(), &table.now, "SELECT "+d.Now))
 			test(t, table)
 		})
 	}
+}
+
+// begin starts a transaction, which is rolled back when the test ends at the latest.
+func (d *dialectTable) begin() *sqlx.Tx {
+	d.t.Helper()
+	tx, err := d.db.Beginx()
+	testenv.Must(d.t, err)
+	d.t.Cleanup(func() { _ = tx.Rollback() })
+	return tx
 }
 
 // columnValues is a row, or a part of one. Strings stand for binary values.

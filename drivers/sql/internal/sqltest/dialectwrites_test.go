@@ -135,10 +135,67 @@ func TestWriteChangesOnlyTheIntendedColumnsOfItsOwnRecord(t *testing.T) {
 				d.checkWrites(&rule, difference)
 			}
 		}
+		d.checkRemainingLease()
 		if d.dialect.ReturnsViaInsertID {
 			d.checkSimultaneousRenewal()
 		}
+		if !d.dialect.SingleWriter {
+			d.checkLocks()
+		}
 	})
+}
+
+func (d *dialectTable) checkRemainingLease() {
+	d.t.Helper()
+	d.replaceRows(d.heldRow().at("b", "2").with(columnValues{"lease_end": d.inDays(8)}))
+	st, _ := d.statement(stmt.Renew)
+	args := st.Bind(d.args("b", "2", nil))
+
+	var remaining int64
+	if d.dialect.ReturnsViaInsertID {
+		res, err := d.tx.ExecContext(d.t.Context(), st.SQL, args...)
+		testenv.Must(d.t, err)
+		remaining, err = res.LastInsertId()
+		testenv.Must(d.t, err)
+	} else {
+		testenv.Must(d.t, d.tx.GetContext(d.t.Context(), &remaining, st.SQL, args...))
+	}
+	if !d.columnMatches(d.now+remaining, d.roughlyInDays(8)) {
+		d.t.Errorf("a renewal reported that %d µs remain, want the 8 days of the longer lease", remaining)
+	}
+}
+
+// A purge or batch that locked other keys' records would hold up their calls.
+func (d *dialectTable) checkLocks() {
+	d.t.Helper()
+	ctx, held, batches := d.t.Context(), d.heldRow(), d.batches()
+	d.replaceRows(held.at("a", "2"), held.at("b", "1"), held.at("b", "2"))
+	testenv.Must(d.t, d.tx.Commit())
+
+	d.tx = d.begin()
+	for _, send := range []dialect.Batch{batches.Renewals, batches.Completions} {
+		testenv.Must(d.t, send(ctx, sqlconn.StandardTx{Tx: d.tx}, []*dialect.BatchRequest{d.member("b", "2", nil)}))
+	}
+	isPostgres := d.dialect.Name == "postgres"
+	if isPostgres { // MySQL also locks the row at which its search stops
+		purge, _ := d.statement(stmt.Purge)
+		d.exec(purge.SQL, purge.Bind(d.args("", "", dueSince(0)))...)
+	}
+
+	other := d.begin()
+	lock := other.Rebind("SELECT state FROM " + d.name + " WHERE scope = ? AND id = ? FOR UPDATE NOWAIT")
+	for scope, id := range map[string]string{"a": "2", "b": "1"} {
+		if err := other.GetContext(ctx, new(int), lock, []byte(scope), []byte(id)); err != nil {
+			d.t.Fatalf("got %v, want %s/%s to be unlocked", err, scope, id)
+		}
+	}
+	if isPostgres { // a batch of claims reports the committed record without waiting for its writer
+		duplicate := d.member("b", "2", nil)
+		testenv.Must(d.t, batches.Claims(ctx, sqlconn.StandardTx{Tx: other}, []*dialect.BatchRequest{duplicate}))
+		if duplicate.Existing == nil {
+			d.t.Error("a batch of claims didn't find the record that another transaction is completing")
+		}
+	}
 }
 
 // A MySQL batch recognizes the leases that it renewed by their end, which another holder's lease
