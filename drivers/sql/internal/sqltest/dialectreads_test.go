@@ -41,6 +41,7 @@ func TestSearchFindsOnlyTheRowsThatMeetAllItsConditions(t *testing.T) {
 			d.checkReadOfLockedKey()
 			d.exec("DROP INDEX " + d.name + "_due") // another half of stmt.Unfinished takes over
 			d.checkSearchesByTime()
+			d.checkClaimOfJustDeletedKey()
 		}
 	})
 }
@@ -275,4 +276,19 @@ func (d *dialectTable) checkSearchForTransaction() {
 	if !held {
 		d.t.Error("ClaimInTx didn't take the lock that identifies its transaction")
 	}
+}
+
+// A claim's snapshot can still contain a record that a purge just deleted. If the claim creates a
+// new record, it must not return the old one too.
+func (d *dialectTable) checkClaimOfJustDeletedKey() {
+	d.t.Helper()
+	testenv.Must(d.t, d.tx.Commit())
+	d.tx = d.begin()
+	d.exec("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+	d.wantFound("Read before the deletion", stmt.Read, "1", nil, "b/1")
+	_, err := d.db.ExecContext(d.t.Context(), "DELETE FROM "+d.name)
+	testenv.Must(d.t, err)
+
+	d.wantFound("Claim of a deleted key", stmt.Claim, "1", nil, "no record")
+	d.wantFound("ClaimInTx of a deleted key", stmt.ClaimInTx, "2", nil, "no record")
 }
