@@ -12,7 +12,8 @@
 //
 // Each history is checked for linearizability by searching for a sequential order of calls in which
 // a model of the record gives the same responses. A call must take effect between its start and
-// end, although one without a response may take effect at any later time, or never.
+// end, although one without a response may take effect at any later time, or never. A renewal
+// that reports a lost lease may also have extended it earlier in the call.
 //
 // To catch drivers that read the record before the clock, the check also compares reported lease
 // times with the time elapsed between calls, and with the backend's clock if the driver sets

@@ -83,3 +83,34 @@ func TestCallWithoutAnAnswerMayTakeEffectAtAnyLaterMomentOrNever(t *testing.T) {
 		}
 	}
 }
+
+// Token a holds a lease of one minute, which b finds extended, and c then takes over.
+func TestLostRenewalMayHaveExtendedOnlyItsOwnLeaseAndOnlyDuringTheCall(t *testing.T) {
+	t.Parallel()
+	claimAt := func(token byte, at time.Duration) call {
+		return call{method: methodClaim, token: token, lease: time.Minute, onLapse: driver.TakeOver, start: at, end: at + time.Second}
+	}
+	first := driver.ClaimResult{Decision: driver.DecisionClaimed, Fence: 7, Generation: 7, Attempt: 1, LeaseLeft: time.Minute}
+	inFlight := first
+	inFlight.Decision = driver.DecisionInFlight
+	takeover := driver.ClaimResult{Decision: driver.DecisionClaimed, Fence: 8, Generation: 7, Attempt: 2, LeaseLeft: time.Minute, TookOver: true}
+
+	for name, c := range map[string]struct {
+		token      byte
+		start, end time.Duration
+		want       porcupine.CheckResult
+	}{
+		"it spans the takeover":       {'a', 2 * time.Minute, 10 * time.Minute, porcupine.Ok},
+		"it ends before the takeover": {'a', 2 * time.Minute, 4 * time.Minute, porcupine.Illegal},
+		"it begins too late":          {'a', 4 * time.Minute, 10 * time.Minute, porcupine.Illegal},
+		"it has another token":        {'x', 2 * time.Minute, 10 * time.Minute, porcupine.Illegal},
+	} {
+		h := newHistory(0, "key")
+		renewal := call{method: methodRenew, token: c.token, lease: time.Minute, start: c.start, end: c.end}
+		h.calls = []call{claimAt('a', 0), renewal, claimAt('b', 3*time.Minute), claimAt('c', 9*time.Minute)}
+		h.results = []callResult{{claim: first}, {lost: true}, {claim: inFlight}, {claim: takeover}}
+		if got := h.check(model{precision: time.Microsecond}).result; got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package histories
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -49,8 +50,25 @@ func (h *history) check(m model) linearizabilityResult {
 			ClientId: c.client, Input: c, Call: int64(c.start), Output: h.results[i], Return: int64(min(c.end, end+time.Second)),
 		}
 	}
+	operations = slices.Concat(operations, h.firstRequestsOfLostRenewals(operations))
 	o.result, o.info = porcupine.CheckOperationsVerbose(o.model, operations, checkTimeout)
 	return o
+}
+
+var errRenewalResent = errors.New("the renewal may have been sent again")
+
+// firstRequestsOfLostRenewals returns a second operation, without a response, for each renewal that
+// returned ErrLost. A driver that resends a renewal can extend the lease, and then find that the
+// key was taken over before its second request. The renewal's own operation still has to be true.
+func (h *history) firstRequestsOfLostRenewals(operations []porcupine.Operation) (requests []porcupine.Operation) {
+	for i, c := range h.calls {
+		if c.method == methodRenew && h.results[i].lost {
+			request := operations[i]
+			request.Output = callResult{err: errRenewalResent}
+			requests = append(requests, request)
+		}
+	}
+	return requests
 }
 
 // firstFence returns the first nonzero fence in the history's results, or 0.
