@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20270104170150-3fe05e1d6f39
+	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
 )
 
 require (
