@@ -21,12 +21,14 @@ import (
 
 func TestConformance(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "the suite on a second client")
 	conform(t, standalone(t))
 }
 
 // The package recommends this setting, but a program's existing client often lacks it.
 func TestConformanceWithoutContextTimeouts(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessMore(t, "the suite on a second client")
 	options := standalone(t)
 	options.ContextTimeoutEnabled = false
 	conform(t, options)
