@@ -108,7 +108,7 @@ var withoutAlert = map[idem.NoticeKind]string{
 	idem.NoticeTakeover:     "it follows every crash, and mends it",
 	idem.NoticeResumed:      "it follows every crash, and mends it",
 	idem.NoticeRetry:        "if the retries do not help, IdemStoreFailing fires",
-	idem.NoticeUnclassified: "a program that relies on the default classifier sends it after each start; the log line is for its author",
+	idem.NoticeUnclassified: "it's sent once, for an MCP tool's error result; the log line is for the tool's author",
 	idem.NoticeIgnoredField: "a type with such a field sends it after each start; the log line is for the author of the program",
 }
 

@@ -31,12 +31,12 @@ func TestLostConnectionIsTransientForEveryStore(t *testing.T) {
 	closed := open(t, "sqlite", ":memory:")
 	testenv.Must(t, closed.Close())
 	for where, store := range map[string]driver.Driver{"memory": memory, "Redis": redis, "SQLite": sqlite} {
-		op := stores.LenientOperation(t, "broken", store, idem.AtLeastOnce)
+		op := stores.Operation(t, "broken", store, idem.AtLeastOnce)
 		for _, broken := range []error{
 			sqldriver.ErrBadConn, sql.ErrConnDone, closed.PingContext(t.Context()), mysql.ErrInvalidConn, io.EOF, rueidis.ErrClosing,
 		} {
-			if isStored(t, op, name(), fmt.Errorf("pay: %w", broken)) {
-				t.Errorf("records in %s: the transient error %q is stored", where, broken)
+			if countsAsFailure(t, op, fmt.Errorf("pay: %w", broken)) {
+				t.Errorf("records in %s: the outage %q counts as the message's failure", where, broken)
 			}
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestTransientErrorsOfOtherHTTPClientsAndListsAreNotStored(t *testing.T) {
+func TestOutagesOfOtherHTTPClientsAndInListsDoNotCountAsFailures(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
@@ -24,7 +24,7 @@ func TestTransientErrorsOfOtherHTTPClientsAndListsAreNotStored(t *testing.T) {
 	retrying := &retryablehttp.Client{HTTPClient: server.Client(), CheckRetry: retryablehttp.DefaultRetryPolicy}
 	_, gaveUp := retrying.Get(server.URL) //nolint:bodyclose // there is no response
 
-	op := stores.LenientOperation(t, "payments", stores.Memory(t), idem.AtLeastOnce)
+	op := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce)
 	for name, err := range map[string]error{
 		"retryablehttp":          gaveUp,
 		"fasthttp, closed":       fasthttp.ErrConnectionClosed,
@@ -33,8 +33,8 @@ func TestTransientErrorsOfOtherHTTPClientsAndListsAreNotStored(t *testing.T) {
 		"multierror":             multierror.Append(gaveUp, errors.New("declined")),
 		"multierror with a mark": multierror.Append(errors.New("declined"), idem.Transient(errors.New("later"))),
 	} {
-		if got := op.Classify(err); got != idem.KindInfrastructure {
-			t.Errorf("%s: got %v for %v, want KindInfrastructure", name, got, err)
+		if countsAsFailure(t, op, err) {
+			t.Errorf("%s: %v counts as the message's failure, want an outage", name, err)
 		}
 	}
 }

@@ -119,9 +119,7 @@ func openDynamoDB(t *testing.T) (store driver.Driver, failCondition func(error) 
 func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { //nolint:tparallel // the emulator takes one request at a time
 	t.Parallel()
 	store, failCondition := openDynamoDB(t)
-	strict := newOperation(t, store)
-	lenient, err := idem.NewOperation("lenient", store, idem.ExactlyOnce, idem.WithLogger(quiet))
-	testenv.Must(t, err)
+	op := newOperation(t, store)
 	ownErrors := map[string]error{
 		"gRPC":    status.Error(codes.FailedPrecondition, "insufficient funds"),
 		"Connect": connect.NewError(connect.CodeFailedPrecondition, errFunds),
@@ -130,19 +128,18 @@ func TestFailedConditionLooksLikeAReturnedErrorInEveryTransport(t *testing.T) { 
 
 	eachTransport(t, func(t *testing.T, name string, via transport) {
 		t.Helper()
-		compare := func(op *idem.Operation, failure error) {
+		compare := func(failure error) {
 			want := via(t, op, func(context.Context) error { return failure })
 			got := via(t, op, failCondition(failure))
 			if got != want || strings.Contains(got, "paid") {
-				t.Errorf("%s, %#v:\nthe failed condition gave %s\nreturning its error gave  %s", op.Alias(), failure, got, want)
+				t.Errorf("%#v:\nthe failed condition gave %s\nreturning its error gave  %s", failure, got, want)
 			}
 		}
-		compare(strict, idem.Permanent(errFunds))
-		compare(strict, errFunds)
-		compare(lenient, errFunds)
-		compare(lenient, idem.Transient(errFunds))
+		compare(idem.Permanent(errFunds))
+		compare(errFunds)
+		compare(idem.Transient(errFunds))
 		if own := ownErrors[name]; own != nil {
-			compare(strict, own)
+			compare(own)
 		}
 	})
 }

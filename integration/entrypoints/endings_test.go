@@ -43,7 +43,6 @@ type ending struct {
 	answers   bool // the run has an answer, which may be stored
 	permanent bool // that answer is a failure
 	leased    bool // the ending needs a lease, which then lasts only a moment
-	lenient   bool // the operation comes from NewOperation
 	run       func(ctx context.Context, t *testing.T) error
 }
 
@@ -53,16 +52,12 @@ func returning(err error) func(context.Context, *testing.T) error {
 	return func(context.Context, *testing.T) error { return err }
 }
 
-const (
-	undeclared       = "undeclared error"
-	storedUndeclared = "undeclared error under NewOperation"
-)
+const undeclared = "undeclared error"
 
 var endings = map[string]ending{
 	"success":         {answers: true, run: returning(nil)},
 	"declined":        {answers: true, permanent: true, run: returning(errDeclined)},
 	undeclared:        {run: returning(errors.New("out of stock"))},
-	storedUndeclared:  {answers: true, permanent: true, lenient: true, run: returning(errors.New("out of stock"))},
 	"transient error": {run: returning(idem.Transient(errors.New("the provider is down")))},
 	"timeout":         {run: returning(errTimeout)},
 	"panic":           {run: func(context.Context, *testing.T) error { panic("a bug") }},
@@ -137,12 +132,8 @@ func (c cell) play(t *testing.T) (seen observation) {
 	if c.mode.guarantee == idem.ExactlyOnce {
 		store = allstores.Open(t, testenv.SQLite)
 	}
-	newOperation := stores.Operation
-	if c.ending.lenient {
-		newOperation = stores.LenientOperation
-	}
 	operation := func(opts ...idem.OperationOption) *idem.Operation {
-		return newOperation(t, "orders", store, c.mode.guarantee, slices.Concat(c.mode.options, opts)...)
+		return stores.Operation(t, "orders", store, c.mode.guarantee, slices.Concat(c.mode.options, opts)...)
 	}
 
 	var log testenv.Log

@@ -53,7 +53,7 @@ func (o *observation) checkLog(t *testing.T) {
 
 func (o *observation) checkMetrics(t *testing.T, endingName string) {
 	t.Helper()
-	if o.notices["unclassified_error"] > 0 && endingName != undeclared && endingName != storedUndeclared {
+	if o.notices["unclassified_error"] > 0 && endingName != undeclared {
 		t.Errorf("the program has no undeclared error, and the log has %+v", o.log)
 	}
 	if n := o.notices["outcome_unknown"]; n > 1 || (n == 1) != o.unknown() {

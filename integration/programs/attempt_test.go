@@ -29,7 +29,6 @@ func (w *world) use(ctx context.Context, v verb, s subject) {
 		_ = run.DoNotRecord()
 	case retain:
 		_ = run.Retain(time.Hour)
-		_ = run.Extend(ctx, time.Hour) //nolint:staticcheck // deprecated methods have to work too
 	case identify:
 		if (run.Fence() == 0) != (run.Number() == 0) {
 			w.broke(fmt.Sprintf("a run of %v has the fence %d and the number %d", s, run.Fence(), run.Number()))

@@ -36,9 +36,9 @@ func TestPayoutPrograms(t *testing.T) {
 		seed := cmp.Or(*seedFlag, 1)
 		count := paymentCount(name)
 		if *countFlag == 0 {
-			count = max(count, 2*8*int(payoutKinds)) // eight tenants of each kind, with and without Strict
+			count = max(count, 2*8*int(payoutKinds)) // eight tenants of each kind, for each of two seeds
 		}
-		size := min(bankSize, (count+1)/2) // two seeds at least; see isStrict
+		size := min(bankSize, (count+1)/2) // two seeds at least
 		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {
 				t.Helper()
@@ -58,7 +58,6 @@ func TestPayoutPrograms(t *testing.T) {
 // ledger is a SQL database, which is also the store of the payouts if that has transactions.
 type bank struct {
 	t       *testing.T
-	strict  bool
 	jump    func(time.Duration) (keys, ledger driver.Driver)
 	now     time.Duration // how much time has passed
 	table   string        // of the entries
@@ -77,7 +76,7 @@ type bank struct {
 
 func newBank(t *testing.T, name testenv.Name, seed uint64, size int) *bank {
 	t.Helper()
-	b := &bank{t: t, strict: isStrict(seed), table: testenv.UniqueName(), payouts: map[string]*payout{}}
+	b := &bank{t: t, table: testenv.UniqueName(), payouts: map[string]*payout{}}
 	for i := range size {
 		p := newPayout(seed, i)
 		b.payouts[p.id] = p
@@ -273,15 +272,9 @@ func (b *bank) pass(d time.Duration) {
 func (b *bank) start(keys, ledger driver.Driver) {
 	t := b.t
 	operation := func(alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-		if b.strict {
-			opts = append(opts, strictOptions(g)...)
-		}
-		return stores.LenientOperation(t, alias, store, g, opts...)
+		return stores.Operation(t, alias, store, g, append(opts, requiredOptions(g)...)...)
 	}
 	leased := func(alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) *idem.Operation {
-		if !b.strict {
-			opts = append(opts, idem.WithClassifier(idem.ReplayableOnly))
-		}
 		return operation(alias, store, g, append(opts,
 			idem.WithLeaseTTL(payoutLease), idem.WithMaxLease(payoutLease),
 			idem.ReplayableSentinel("declined", errDeclined), idem.ReplayableSentinel("funds", errNoFunds),
@@ -300,7 +293,7 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	}
 
 	b.ledger = operation("ledger", ledger, idem.ExactlyOnce)
-	b.events = leased("events", ledger, idem.AtLeastOnce, idem.WithDeadLetterInput())
+	b.events = leased("events", ledger, idem.AtLeastOnce)
 	b.requests = operation("requests", stores.Memory(t), idem.AtLeastOnce)
 	b.operations = [payoutKinds]*idem.Operation{
 		resumed:    leased("resumed", keys, idem.AtLeastOnce),

@@ -12,9 +12,6 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// notDrawn lists the options and the methods of Attempt that no program uses, each with the reason.
-var notDrawn = map[string]string{"idem.IfFence": "it is deprecated, and the programs use IfUnchanged in its place"}
-
 func TestProgramsUseEveryOptionAndEveryMethodOfAttempt(t *testing.T) {
 	t.Parallel()
 	used := map[string]bool{}
@@ -31,8 +28,8 @@ func TestProgramsUseEveryOptionAndEveryMethodOfAttempt(t *testing.T) {
 			return
 		}
 		wanted++
-		if _, listed := notDrawn[name]; listed == used[name] {
-			t.Errorf("%s: drawn: %v, listed in notDrawn: %v; draw it, or list it with a reason", name, used[name], listed)
+		if !used[name] {
+			t.Errorf("no program uses %s", name)
 		}
 	})
 	if wanted == 0 {

@@ -3,6 +3,7 @@ package programs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -24,11 +25,9 @@ const (
 	adapts           extra = "outcome adapter"
 	releases         extra = "PolicyRelease"
 	failsOpen        extra = "fail open"
-	withoutOutcomes  extra = "without outcomes"
 	failureRetention extra = "failure retention"
 	namedVariable    extra = "named variable"
 	namedType        extra = "named type"
-	strict           extra = "strict"
 )
 
 // declinedError is a failure that an operation can name by its type.
@@ -54,11 +53,10 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 		"tombstone":          idem.WithTombstone(time.Hour),
 		"no error texts":     idem.WithoutErrorText(),
 		"type name":          idem.WithTypeName[string]("run"),
-		"strict results":     idem.WithStrictResults(),
 		"fingerprint key":    idem.WithFingerprintKey(secret),
 		"owner":              idem.WithOwner(func(context.Context) string { return alias }),
 		"observer":           idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) {}}),
-		"only named errors":  idem.WithClassifier(idem.ReplayableOnly),
+		"classifier":         idem.WithClassifier(classifyDeclines),
 
 		namedVariable:    idem.ReplayableSentinel("declined", errDeclined),
 		namedType:        idem.Replayable[*declinedError]("declined type"),
@@ -71,22 +69,24 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 	all["without cancel"] = idem.WithoutCancel()
 	all["maximum lease"] = idem.WithMaxLease(time.Minute)
 	all["reconciles later"] = idem.WithReconcileAfter(soon)
-	if g == idem.AtMostOnce {
-		all[withoutOutcomes] = idem.WithoutOutcomes() //nolint:staticcheck // deprecated options have to work too
-	} else {
+	if g == idem.AtLeastOnce {
 		all[releases] = idem.WithFailurePolicy(idem.PolicyRelease)
 		all[failsOpen] = idem.WithFailOpen()
 	}
 	return all
 }
 
-// isStrict reports whether the programs of a seed have [idem.Strict].
-func isStrict(seed uint64) bool { return seed%2 == 0 }
+func classifyDeclines(err error) idem.FailureKind {
+	if errors.Is(err, errDeclined) {
+		return idem.KindDomain
+	}
+	return idem.KindUnknown
+}
 
-// strictOptions returns what makes an operation of a program strict. The programs share keys
-// between scopes on purpose, and their reconcilers need no delay.
-func strictOptions(g idem.Guarantee) []idem.OperationOption {
-	opts := []idem.OperationOption{idem.Strict(), idem.WithUniqueKeys()}
+// requiredOptions returns what every operation of a program needs. The programs share keys between
+// scopes on purpose, and their reconcilers need no delay.
+func requiredOptions(g idem.Guarantee) []idem.OperationOption {
+	opts := []idem.OperationOption{idem.WithUniqueKeys()}
 	if g != idem.ExactlyOnce {
 		opts = append(opts, idem.WithReconcileAfter(0))
 	}

@@ -63,13 +63,13 @@ func (f *followUps) snapshot() map[string]followUp {
 func (w *world) newEvents(
 	d driver.Driver, leaseTTL time.Duration, logger *slog.Logger,
 ) (*idem.Operation, func(context.Context, string) error, error) {
-	opts := []idem.OperationOption{idem.WithLeaseTTL(leaseTTL), idem.WithLogger(logger)}
+	opts := []idem.OperationOption{idem.WithLeaseTTL(leaseTTL), idem.WithLogger(logger), idem.WithUniqueKeys()}
 	// A real memory store dies with its process, so its claims take the maximum lease. Here, that
 	// would strand a dead process's job.
 	if d.Capabilities().Ephemeral {
 		opts = append(opts, idem.WithMaxLease(leaseTTL))
 	}
-	op, err := idem.NewOperation(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce, opts...)
+	op, err := idem.New(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce, opts...)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -33,12 +33,7 @@ func TestNestingPrograms(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		root := newNode(random, "request", nesting{})
 		policy := []idem.FailurePolicy{idem.PolicyRelease, idem.PolicyCache}[random.IntN(2)]
-		usual := playNesting(t, places, fmt.Sprint(seed, " default"), root, policy)
-		strict := playNesting(t, places, fmt.Sprint(seed, " strict"), root, policy, idem.Strict())
-
-		if !slices.Equal(usual, strict) {
-			t.Errorf("with Strict:\n%s\nwithout:\n%s", strings.Join(strict, "\n"), strings.Join(usual, "\n"))
-		}
+		playNesting(t, places, fmt.Sprint(seed), root, policy)
 		if t.Failed() {
 			t.Fatalf("seed %d, with the policy %v under ExactlyOnce:\n%s", seed, policy, root)
 		}
@@ -123,15 +118,13 @@ type nestingPlay struct {
 
 const tenant = "acme"
 
-// playNesting repeats the request until it has an outcome, and returns what has happened. It checks
-// that each node passes on the same key in each run, and that no other node does. The policy is
-// that of the ExactlyOnce operations.
-func playNesting(
-	t *testing.T, places []driver.Driver, name string, root *node, policy idem.FailurePolicy, opts ...idem.OperationOption,
-) (trace []string) {
+// playNesting repeats the request until it has an outcome. It checks that each node passes on the
+// same key in each run, and that no other node does. The policy is that of the ExactlyOnce
+// operations.
+func playNesting(t *testing.T, places []driver.Driver, name string, root *node, policy idem.FailurePolicy) {
 	t.Helper()
 	p := &nestingPlay{t: t, runs: map[string]int{}, nodes: map[string]string{}}
-	opts = append(opts, idem.WithLogger(slog.New(slog.DiscardHandler)), idem.WithKeySpace(name))
+	opts := []idem.OperationOption{idem.WithLogger(slog.New(slog.DiscardHandler)), idem.WithKeySpace(name)}
 
 	var senders []*idem.Operation
 	for place, store := range places {
@@ -143,9 +136,9 @@ func playNesting(
 		if g == idem.ExactlyOnce {
 			own = append(own, idem.WithFailurePolicy(policy))
 		}
-		p.operations = append(p.operations, stores.LenientOperation(t, "calls", store, g, own...))
+		p.operations = append(p.operations, stores.Operation(t, "calls", store, g, own...))
 
-		events := stores.LenientOperation(t, "events", store, idem.AtLeastOnce, opts...)
+		events := stores.Operation(t, "events", store, idem.AtLeastOnce, opts...)
 		send, err := idem.Later(events, "send", idem.KeyOf(ofTenant), func(ctx context.Context, path string) error {
 			p.passOn(ctx, path)
 			return nil
@@ -163,7 +156,6 @@ func playNesting(
 		if err != nil && !errors.Is(err, errTimeout) && !errors.Is(err, errDeclined) {
 			t.Errorf("%s: the request has failed with %v", name, err)
 		}
-		trace = append(trace, fmt.Sprint("the caller gets ", err))
 		for _, events := range senders {
 			testenv.Must(t, events.Drain(t.Context()))
 		}
@@ -181,7 +173,6 @@ func playNesting(
 	if len(slices.Compact(slices.Clone(paths))) != len(paths) {
 		t.Errorf("%s: a node has passed on another key in a later run: %q", name, paths)
 	}
-	return append(trace, fmt.Sprint("runs: ", p.runs))
 }
 
 func ofTenant(path string) string { return idem.JoinKey(tenant, path) }

@@ -24,7 +24,6 @@ type order struct {
 type payment struct {
 	id     string
 	setup  int // an index of setups
-	strict bool
 	random *rand.Rand
 
 	mu      sync.Mutex
@@ -43,7 +42,6 @@ type payment struct {
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
-	toldNo    bool // the last client got errAlreadyPaid as a final answer, and no operator has acted since
 	corrected bool // an operator has recorded correctedResult
 }
 
@@ -56,16 +54,8 @@ var (
 	errAlreadyPaid = errors.New("already paid") // a later run fails because of an earlier one; nobody has classified that
 )
 
-// The keys of the values that the context of a client has. Resume restores only the first.
-type (
-	tenantKey struct{}
-	clientKey struct{}
-)
-
-// storesOnlyDeclared reports whether the failure of a later run must not be stored.
-func (p *payment) storesOnlyDeclared() bool {
-	return setups[p.setup].guarantee == idem.AtLeastOnce && !setups[p.setup].holds
-}
+// tenantKey is the key of a value in a client's context, which Resume restores.
+type tenantKey struct{}
 
 func (p *payment) notef(format string, args ...any) {
 	p.mu.Lock()
@@ -94,9 +84,6 @@ func (p *payment) run(ctx context.Context, o order) (int, error) {
 	}
 	if ctx.Value(tenantKey{}) != p.id {
 		p.breaks("a run lacks the values of its caller")
-	}
-	if p.toldNo && ctx.Value(clientKey{}) == nil {
-		p.breaks("Resume has continued a call whose client was told that it has failed")
 	}
 	p.mu.Unlock()
 
@@ -202,7 +189,7 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	if p.reopened && setups[p.setup].lacksFingerprint && len(p.effects[0]) > 0 {
 		cents = p.effects[0][0] // without an input or a fingerprint, idem cannot compare requests
 	}
-	ctx = context.WithValue(context.WithValue(ctx, tenantKey{}, p.id), clientKey{}, true)
+	ctx = context.WithValue(ctx, tenantKey{}, p.id)
 	if setups[p.setup].isJob {
 		p.enqueue(ctx, s, cents)
 		return
@@ -213,12 +200,7 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	if errors.Is(err, idem.ErrMismatch) && slices.Min(p.requested) == slices.Max(p.requested) {
 		p.breaks("a retry was rejected, although every call had the same amount")
 	}
-	if !errors.Is(err, idem.ErrMismatch) { // another request says nothing about this one
-		// Under Strict, an undeclared error is transient, so it tells the client that the payment
-		// is pending.
-		p.toldNo = errors.Is(err, errAlreadyPaid) && p.storesOnlyDeclared() && !p.strict
-	}
-	if errors.As(err, new(*idem.ReplayedError)) && err.Error() == errAlreadyPaid.Error() && p.storesOnlyDeclared() {
+	if errors.As(err, new(*idem.ReplayedError)) && err.Error() == errAlreadyPaid.Error() {
 		p.breaks("the failure of a later run was stored, although the program has not declared it")
 	}
 	if p.corrected && err == nil && got != correctedResult {
@@ -230,7 +212,6 @@ func (p *payment) resolveAsNotRun(ctx context.Context, s *service) {
 	err := s.Resolve(ctx, p.id, idem.NotRun(), payScope)
 	p.notef("resolving as not run returned %v", err)
 	p.givenUp = p.givenUp && err != nil
-	p.toldNo = p.toldNo && err != nil
 }
 
 // correct records a wrong result if it can, and then replaces the outcome.

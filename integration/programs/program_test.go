@@ -157,9 +157,6 @@ func newProgram(seed uint64, guarantees []idem.Guarantee) program {
 				o.extras = append(o.extras, e)
 			}
 		}
-		if isStrict(seed) {
-			o.extras = append(o.extras, strict)
-		}
 		if o.reconciles {
 			o.lookup = []verb{attemptVerbs[r.IntN(len(attemptVerbs))], attemptVerbs[r.IntN(len(attemptVerbs))]}
 			o.lookupFails = r.IntN(3) == 0

@@ -261,37 +261,12 @@ func (s *shop) payThroughSDK(ctx context.Context, asDecline error) error {
 	return &generalSDKError{Reply: http.StatusPaymentRequired}
 }
 
-func TestMessageAboutALaterRunsErrorKeepsARateLimitTransient(t *testing.T) {
-	t.Parallel()
-	followAndIgnore(t, "tea", "", func(t *testing.T, s *shop, follows bool) string {
-		t.Helper()
-		p := s.start()
-		var asDecline error
-		opts := []idem.OperationOption{idem.WithLogger(s.log.Logger())}
-		// The message is about later runs, so each key times out first.
-		payAfterTimeout := func(key string, next fault) (err error) {
-			payments := idem.On(must(idem.NewOperation("payments", p.store, idem.AtLeastOnce, opts...)))
-			err = idem.Do(p.ctx, key, func(context.Context) error { return context.DeadlineExceeded }, payments)
-			expect(t, "the first run", err, context.DeadlineExceeded)
-			s.bank.next(next)
-			for range 2 {
-				err = idem.Do(p.ctx, key, func(ctx context.Context) error { return s.payThroughSDK(ctx, asDecline) }, payments)
-			}
-			return err
-		}
-		var replayed *idem.ReplayedError
-		expect(t, "the undeclared decline is replayed", errors.As(payAfterTimeout("before", decline), &replayed), false)
-		expectAdvice(t, s.log.Lines("unclassified"), "idem.Permanent(err) only if it proves that no run took effect", sdkTypeAdvice)
-
-		if follows {
-			asDecline = idem.Permanent(errDeclined)
-		} else {
-			opts = append(opts, idem.Replayable[*generalSDKError]("sdk"))
-		}
-		expect(t, "the decline is replayed", errors.As(payAfterTimeout("declined", decline), &replayed), true)
-		expect(t, "the rate limit is replayed", errors.As(payAfterTimeout("limited", lostRequest), &replayed), !follows)
-		return s.bank.charges()
-	})
+func classifyRefusals(err error) idem.FailureKind {
+	var refusal *generalSDKError
+	if errors.As(err, &refusal) && refusal.Reply == http.StatusPaymentRequired {
+		return idem.KindDomain
+	}
+	return idem.KindUnknown
 }
 
 func TestMessageAboutARoutersErrorKeepsARateLimitTransient(t *testing.T) {
@@ -300,9 +275,9 @@ func TestMessageAboutARoutersErrorKeepsARateLimitTransient(t *testing.T) {
 		t.Helper()
 		p := s.start()
 		postTwice := func(key string, next fault, asDecline error, opts ...idem.OperationOption) (replayed bool) {
-			// An operation from idem.New takes an undeclared error for an outage, and gives no
-			// advice.
-			payments := must(idem.NewOperation("payments", p.store, idem.AtLeastOnce, append(opts, idem.WithLogger(s.log.Logger()))...))
+			// The advice is for an error that is permanent, but that a replay can't restore.
+			opts = append(opts, idem.WithLogger(s.log.Logger()), idem.WithClassifier(classifyRefusals))
+			payments := must(idem.New("payments", p.store, idem.AtLeastOnce, opts...))
 			protect := must(idemhttp.New(payments, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(s.log.Logger())))
 			runs := 0
 			router := gin.New()
@@ -322,7 +297,7 @@ func TestMessageAboutARoutersErrorKeepsARateLimitTransient(t *testing.T) {
 			}
 			return runs == 1
 		}
-		expect(t, "the undeclared decline is replayed", postTwice("before", decline, nil), false)
+		expect(t, "the unregistered decline is replayed", postTwice("before", decline, nil), false)
 		expectAdvice(t, s.log.Lines("cannot replay"), sdkTypeAdvice, "convert only its declines to your own type")
 
 		var asDecline error

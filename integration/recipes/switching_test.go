@@ -1,7 +1,7 @@
 package recipes_test
 
-// This file follows the steps that switch a running service to idem, to idem.New, to Enlist, or to
-// another store.
+// This file follows the steps that switch a running service to idem, to Enlist, or to another
+// store.
 
 import (
 	"context"
@@ -50,16 +50,6 @@ func TestSwitchToIdemMustKeepTheKeyThatTheProviderReceived(t *testing.T) {
 		testenv.Must(t, p.send(executeOn(p.ordersOp(), withoutIdem(p, idemsKey)), "jam"))
 		expect(t, "charges after a retry with StepKey", s.bank.charges(), "tea, cake, jam, jam")
 	})
-}
-
-func TestSwitchToNewKeepsEveryRecordIncludingStoredOutages(t *testing.T) {
-	t.Parallel()
-	lenient := func(p *process) endpoint {
-		orders := must(idem.NewOperation("orders", p.store, idem.AtLeastOnce, declines, idem.WithRetention(30*day), idem.WithLogger(p.log.Logger())))
-		return executeOn(orders, p.fulfill)
-	}
-	storedOutages := harm{"unrecognized failure": "timed-out saga-timed-out saga-unbooked", "never booked": "saga-timed-out saga-unbooked"}
-	expectHarm(t, storedOutages, storedOutages, map[string]deployment{"idem.New": {lenient, executing()}})
 }
 
 // startServerBeforeEnlist serves the route of startEnlistingServer under another guarantee.

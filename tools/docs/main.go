@@ -45,7 +45,7 @@ func run(root string) error {
 	if err != nil {
 		return err
 	}
-	unsafe, err := checkStrict(docs)
+	unsafe, err := checkOptions(docs)
 	if err != nil {
 		return err
 	}
