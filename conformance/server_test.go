@@ -139,7 +139,7 @@ func TestSlowAdvanceHidesNoLeaseThatEndsEarlyOnce(t *testing.T) {
 	}
 }
 
-func TestCaseThatASlowAdvanceAffectsMayStayInKnownFailures(t *testing.T) {
+func TestSlowAdvanceFailsNoCorrectDriver(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{
 		"leases/end-on-time", "leases/keep-their-unit", "leases/renewed-lease-ends-too",
@@ -149,7 +149,7 @@ func TestCaseThatASlowAdvanceAffectsMayStayInKnownFailures(t *testing.T) {
 		c := caseNamed(name)
 		for serverName, srv := range servers {
 			v := &verdict{TB: t}
-			c.report(v, map[string]string{name: "Advance makes a request"}, srv.run(t, fault{}, c))
+			c.report(v, nil, srv.run(t, fault{}, c))
 			if v.failed {
 				t.Errorf("%s: %s failed the test, want a pass: %s", serverName, name, v.text)
 			}

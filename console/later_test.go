@@ -44,7 +44,7 @@ func TestOverviewCountsWaitingCallsWithoutListingThemAsStuck(t *testing.T) {
 func unsent(t *testing.T) (d driver.Driver, resume func() int64) {
 	t.Helper()
 	d = stores.Memory(t)
-	op := stores.Operation(t, "events", d, idem.AtLeastOnce, idem.WithDeadLetterInput(), idem.WithLeaseTTL(time.Hour))
+	op := stores.Operation(t, "events", d, idem.AtLeastOnce, idem.WithLeaseTTL(time.Hour))
 	var sent atomic.Int64
 	publish, err := idem.Later(op, "publish", idem.KeyOf(func(in [2]string) string { return in[0] }), func(ctx context.Context, in [2]string) error {
 		switch run, _ := idem.FromContext(ctx); {

@@ -58,36 +58,6 @@ func TestJobIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
 	wantVerdict(t, onlyInFirstAttempt, s, "publish was lost")
 }
 
-func TestCallThatWaitsForItsCallerIsNotResumed(t *testing.T) {
-	t.Parallel()
-	runs := 0
-	c, err := newConfig(func(p *Process) Call {
-		// Only the deprecated defaults assume that errRefused is permanent, and leave the call to
-		// its caller.
-		op, charge := p.Operation("payments", idem.AtLeastOnce), p.Effect("charge", Keyed())
-		p.Resume(op)
-		pay, err := idem.Wrap(op, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
-			runs++
-			if runs > 1 {
-				return "", errRefused
-			}
-			return send(ctx, charge)
-		}, idem.Resumable())
-		p.Must(err)
-		return Func(func(ctx context.Context) (string, error) { return pay(ctx, "order-7") })
-	}, nil)
-	testenv.Must(t, err)
-	w := c.newWorld(openMemory(t), faultSchedule{})
-	defer w.shutDown()
-
-	w.sendCall(w.newProcess(faultInjection{Crash, "after charge"}))
-	w.sendCall(w.newProcess())
-	w.runResume(w.newProcess())
-	if runs != 2 {
-		t.Errorf("got %d runs, want 2: the one that crashed and the one whose failure the caller got", runs)
-	}
-}
-
 func TestProcessCannotResumeIfItsStoreCannot(t *testing.T) {
 	t.Parallel()
 	w := new(config).newWorld(opaque{plainMemory(t)}, faultSchedule{})

@@ -184,15 +184,6 @@ func refactors() map[string]refactor {
 			broken:   edited(struct{ Total, Fee int }{500, 1}, asJSON),
 			findings: says("was: field receipt.Cents"),
 		},
-		"result field renamed under NewOperation": {
-			old:      editedLeniently(bill{500, 1}),
-			broken:   editedLeniently(struct{ Total, Fee int }{500, 1}),
-			findings: says("was: field receipt.Cents", "Keep the old field"),
-			safe: editedLeniently(struct {
-				Total int `msgpack:"Cents"`
-				Fee   int
-			}{500, 1}),
-		},
 		"result field removed beside an omitted one": {
 			old: edited(struct {
 				Fee  int

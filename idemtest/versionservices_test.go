@@ -162,19 +162,6 @@ func edited[T any](result T, opts ...idem.OperationOption) version {
 	return returning(result, append(opts, idem.WithTypeName[T]("receipt"))...)
 }
 
-// editedLeniently is [edited] on an operation from idem.NewOperation, which replays a renamed field
-// as zero instead of failing.
-func editedLeniently[T any](result T) version {
-	return func(p *Process) Call {
-		op, err := idem.NewOperation("payments", p.Store(), idem.AtLeastOnce,
-			idem.WithTypeName[T]("receipt"), idem.WithLogger(slog.New(slog.DiscardHandler)))
-		p.Must(err)
-		return Func(func(ctx context.Context) (T, error) {
-			return idem.Execute(ctx, "order-7", func(context.Context) (T, error) { return result, nil }, idem.On(op))
-		})
-	}
-}
-
 // resuming is a saga whose input is stored under the same name for each In.
 func resuming[In any](in In) version {
 	return func(p *Process) Call {

@@ -3,7 +3,6 @@ package idemsql
 import (
 	sqldriver "database/sql/driver"
 	"errors"
-	"slices"
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
@@ -53,14 +52,5 @@ func TestOrderOfColumnsShowsThatATableHadTheFirstFormat(t *testing.T) {
 		if got := s.MayHaveFirstFormat(t.Context()); got != c.want {
 			t.Errorf("%q: got %t, want %t", c.columns, got, c.want)
 		}
-	}
-}
-
-func TestSchemaListsTheStatementsOfItsSteps(t *testing.T) {
-	t.Parallel()
-	steps, err := Steps(PostgreSQL)
-	testenv.Must(t, err)
-	if got, err := Schema(PostgreSQL); err != nil || !slices.Equal(got, steps[0].Up) {
-		t.Errorf("got %q and %v, want %q", got, err, steps[0].Up)
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"
 )
 
@@ -105,26 +105,26 @@ type providerError struct{ Type string }
 
 func (e *providerError) Error() string { return e.Type }
 
-func TestLaterRunStoresOnlyADeclaredFailure(t *testing.T) {
+func TestEveryRunStoresOnlyADeclaredFailure(t *testing.T) {
 	t.Parallel()
 	errNamed, errClassified := errors.New("named"), errors.New("classified")
 	conflict := &providerError{Type: "idempotency_error"}
 	for name, row := range map[string]struct {
-		err          error
-		first, later bool // whether it is stored
+		err    error
+		stored bool
 	}{
-		"unknown":                  {errDeclined, true, false},
-		"marked":                   {idem.Permanent(errDeclined), true, true},
-		"named":                    {fmt.Errorf("charge: %w", errNamed), true, true},
-		"classified":               {errClassified, true, true},
-		"key conflict":             {conflict, false, false},
-		"marked key conflict":      {idem.Permanent(conflict), false, false},
-		"inner mismatch":           {&idem.Error{Reason: idem.ErrMismatch}, true, false},
-		"inner success":            {&idem.Error{Reason: idem.ErrResultOmitted}, false, false},
-		"inner expired outcome":    {&idem.Error{Reason: idem.ErrKeyExpired}, false, false},
-		"transaction that is over": {sql.ErrTxDone, false, false},
+		"unknown":                  {errDeclined, false},
+		"marked":                   {idem.Permanent(errDeclined), true},
+		"named":                    {fmt.Errorf("charge: %w", errNamed), true},
+		"classified":               {errClassified, true},
+		"key conflict":             {conflict, false},
+		"marked key conflict":      {idem.Permanent(conflict), false},
+		"inner mismatch":           {&idem.Error{Reason: idem.ErrMismatch}, false},
+		"inner success":            {&idem.Error{Reason: idem.ErrResultOmitted}, false},
+		"inner expired outcome":    {&idem.Error{Reason: idem.ErrKeyExpired}, false},
+		"transaction that is over": {sql.ErrTxDone, false},
 	} {
-		op := lenientOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("named", errNamed), idem.WithClassifier(func(err error) idem.FailureKind {
+		op := memoryOperation(t, idem.AtLeastOnce, idem.ReplayableSentinel("named", errNamed), idem.WithClassifier(func(err error) idem.FailureKind {
 			if errors.Is(err, errClassified) {
 				return idem.KindDomain
 			}
@@ -132,14 +132,14 @@ func TestLaterRunStoresOnlyADeclaredFailure(t *testing.T) {
 		}))
 		_ = idem.Do(t.Context(), "later", failWith(context.DeadlineExceeded), idem.On(op))
 
-		for key, want := range map[string]bool{"first": row.first, "later": row.later} {
+		for _, key := range []string{"first", "later"} {
 			var promised bool
 			err := idem.Do(t.Context(), key, func(ctx context.Context) error {
 				promised = op.RecordsContext(ctx, row.err)
 				return row.err
 			}, idem.On(op))
-			if got := isStored(t, op, key); got != want || promised != want || !errors.Is(err, row.err) {
-				t.Errorf("%s in the %s run: stored %v, RecordsContext %v, error %v; want %v and the error itself", name, key, got, promised, err, want)
+			if got := isStored(t, op, key); got != row.stored || promised != row.stored || !errors.Is(err, row.err) {
+				t.Errorf("%s in the %s run: stored %v, RecordsContext %v, error %v; want %v and the error itself", name, key, got, promised, err, row.stored)
 			}
 		}
 	}
@@ -147,87 +147,11 @@ func TestLaterRunStoresOnlyADeclaredFailure(t *testing.T) {
 
 func TestFailureInDoubtIsReportedOnce(t *testing.T) {
 	t.Parallel()
-	op, texts := lenientReporting(t, idem.NoticeUnclassified)
-	for _, err := range []error{context.DeadlineExceeded, errDeclined, errDeclined} {
+	op, texts := reporting(t, idem.NoticeUnclassified)
+	for _, err := range []error{context.DeadlineExceeded, bridge.ErrErrorResult, bridge.ErrErrorResult} {
 		_ = idem.Do(t.Context(), "k", failWith(err), idem.On(op))
 	}
 	if len(*texts) != 1 || !strings.Contains((*texts)[0], "an earlier run") {
 		t.Errorf("got the notices %q, want one about the earlier run", *texts)
-	}
-}
-
-// failInDoubt leaves firstCart unfinished, after its caller has received errDeclined from a second
-// run.
-func failInDoubt(t *testing.T, op *idem.Operation) (pay func(context.Context, cart) (int, error), last error) {
-	t.Helper()
-	failures := []error{context.DeadlineExceeded, errDeclined}
-	pay, err := idem.Wrap(op, "checkout", cartID, func(_ context.Context, c cart) (_ int, err error) {
-		if len(failures) > 0 {
-			err, failures = failures[0], failures[1:]
-		}
-		return c.Cents, err
-	}, idem.Resumable())
-	testenv.Must(t, err)
-	for range 2 {
-		_, last = pay(t.Context(), firstCart)
-	}
-	return pay, last
-}
-
-func TestCallWhoseCallerGotAFailureIsListedAndNotResumed(t *testing.T) {
-	t.Parallel()
-	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
-		t.Helper()
-		store := allstores.Open(t, name)
-		op := lenientOperationOn(t, store, idem.AtLeastOnce)
-		if _, err := failInDoubt(t, op); !errors.Is(err, errDeclined) {
-			t.Fatalf("got %v, want the failure of the function", err)
-		}
-
-		const scope = "8:payments,8:checkout,"
-		due := func() int {
-			res, err := store.(driver.Resumer).Unfinished(t.Context(), driver.UnfinishedParams{Scope: scope, Limit: 10})
-			testenv.Must(t, err)
-			return len(res.Keys)
-		}
-		seen, err := store.(driver.Inspector).Inspect(t.Context(), driver.InspectParams{Key: driver.Key{Scope: scope, ID: firstCart.ID}})
-		if n := due(); n != 0 || !seen.Record.Unfinished {
-			t.Errorf("Resume finds %d keys, and the record is %+v (%v); want none, and an unfinished record", n, seen.Record, err)
-		}
-
-		testenv.Must(t, op.Resolve(t.Context(), firstCart.ID, idem.NotRun(), inCheckout))
-		if n := due(); n != 1 {
-			t.Errorf("after NotRun, Resume finds %d keys, want 1", n)
-		}
-	})
-}
-
-func TestRetryContinuesACallThatResumeLeavesAlone(t *testing.T) {
-	t.Parallel()
-	testenv.SkipUnlessMore(t, "it simulates days")
-	synctest.Test(t, func(t *testing.T) {
-		op := lenientOperation(t, idem.AtLeastOnce)
-		pay, _ := failInDoubt(t, op)
-		resumeFor(t, op, 25*time.Hour)
-		cartRecord(t, op, driver.StateReleased)
-
-		if got, err := pay(t.Context(), firstCart); got != firstCart.Cents || err != nil {
-			t.Errorf("the retry got %d, %v, want %d", got, err, firstCart.Cents)
-		}
-	})
-}
-
-// cannotPostpone is a store whose connection breaks at each Postpone.
-type cannotPostpone struct{ *spy.Driver }
-
-func (cannotPostpone) Postpone(context.Context, driver.PostponeParams) (driver.PostponeResult, error) {
-	return driver.PostponeResult{}, spy.ErrCut
-}
-
-func TestCallerGetsNoFailureWhileResumeMayStillPay(t *testing.T) {
-	t.Parallel()
-	_, err := failInDoubt(t, lenientOperationOn(t, cannotPostpone{spy.New(t)}, idem.AtLeastOnce))
-	if e := idemError(t, err, idem.ErrOutcomeUnknown); !e.Retryable() || errors.Is(err, errDeclined) {
-		t.Errorf("got %v, want a retryable error that is not the failure", err)
 	}
 }

@@ -102,13 +102,14 @@ func TestTransactionIsNotRepeatedIfThatIsUnsafeOrPointless(t *testing.T) {
 func TestCommitThatRejectsTheWritesIsNotAStoreFailure(t *testing.T) {
 	t.Parallel()
 	outage := func(error) idem.FailureKind { return idem.KindInfrastructure }
+	undecided := func(error) idem.FailureKind { return idem.KindUnknown }
 	for name, row := range map[string]struct {
 		commitErr   error
 		classifier  idem.ClassifierFunc
 		storeFailed bool
 	}{
-		"constraint":              {errUndeclared, idem.ReplayableOnly, false},
-		"broken connection":       {io.EOF, idem.ReplayableOnly, true},
+		"constraint":              {errUndeclared, undecided, false},
+		"broken connection":       {io.EOF, undecided, true},
 		"classified as an outage": {errUndeclared, outage, true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -28,21 +28,21 @@ func TestRawJSONIsReadUnderItsNameInEveryVersionOfGo(t *testing.T) {
 		reflect.TypeFor[batchOf[json.RawMessage]]():       batch + "[RAW]",
 	} {
 		own := &Type{Name: TypeName(typ)}
-		for name, want := range map[string]Match{
-			"encoding/json.RawMessage":     Same,
-			"encoding/json/jsontext.Value": Same,
-			"encoding/json.Number":         Other,
+		for name, want := range map[string]bool{
+			"encoding/json.RawMessage":     true,
+			"encoding/json/jsontext.Value": true,
+			"encoding/json.Number":         false,
 		} {
 			stored := strings.ReplaceAll(pattern, "RAW", name)
-			if got := own.Match(stored); got != want {
-				t.Errorf("%s stored as %s: got the match %d, want %d", own.Name, stored, got, want)
+			if got := own.Matches(stored); got != want {
+				t.Errorf("%s stored as %s: got %v, want %v", own.Name, stored, got, want)
 			}
 		}
 	}
 
 	embedding := &Type{Name: TypeName(reflect.TypeFor[batchOf[struct{ json.RawMessage }]]())}
 	for _, field := range []string{"encoding/json.RawMessage", "RawMessage = encoding/json/jsontext.Value"} {
-		if stored := batch + "[struct { " + field + " }]"; embedding.Match(stored) != Same {
+		if stored := batch + "[struct { " + field + " }]"; !embedding.Matches(stored) {
 			t.Errorf("%s doesn't match the stored name %s", embedding.Name, stored)
 		}
 	}

@@ -45,8 +45,7 @@ var (
 func newOutbox(t *testing.T, d driver.Driver, opts ...idem.OperationOption) *outbox {
 	t.Helper()
 	o := &outbox{Store: admin.New(d, func(context.Context, admin.Change) {}), t: t, driver: d}
-	// Only NewOperation lets a test choose whether dead letters keep their input.
-	o.op = stores.LenientOperation(t, "events", d, idem.AtLeastOnce, append(opts, idem.WithLeaseTTL(time.Hour))...)
+	o.op = stores.Operation(t, "events", d, idem.AtLeastOnce, append(opts, idem.WithLeaseTTL(time.Hour))...)
 	var err error
 	o.publish, err = idem.Later(o.op, "publish", idem.KeyOf(func(e event) string { return e.ID }), func(ctx context.Context, e event) error {
 		if err := o.send(ctx); err != nil || e.Product != "blue kettle" {
@@ -174,7 +173,7 @@ func TestErrorAndInputAreProtectedLikeResults(t *testing.T) {
 	t.Parallel()
 	encrypt, err := aead.New(aead.Key{ID: "1", Secret: []byte(strings.Repeat("s", 32))})
 	testenv.Must(t, err)
-	o := newOutbox(t, stores.Memory(t), idem.WithTransforms(encrypt), idem.WithDeadLetterInput())
+	o := newOutbox(t, stores.Memory(t), idem.WithTransforms(encrypt))
 	o.call("waiting", errNoTopic)
 	o.call("dead", idem.Permanent(errNoTopic))
 	if stored := o.lastFailure("waiting") + o.lastFailure("dead"); strings.Contains(stored, "topic") || strings.Contains(stored, "kettle") {
@@ -198,7 +197,7 @@ func TestRetryAllMakesTheWaitingCallsOfOneFunctionDue(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, allstores.Open(t, name), idem.WithDeadLetterInput())
+		o := newOutbox(t, allstores.Open(t, name))
 		for i := range 10 {
 			o.call(strconv.Itoa(i), errNoTopic)
 		}
@@ -222,7 +221,7 @@ func TestKeptDeadLetterIsSentAgainWithoutItsFinishedSteps(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, allstores.All, func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		o := newOutbox(t, allstores.Open(t, name), idem.WithDeadLetterInput(), idem.WithTombstone(time.Hour))
+		o := newOutbox(t, allstores.Open(t, name), idem.WithTombstone(time.Hour))
 		charges, failure := 0, idem.Permanent(errNoTopic)
 		o.send = func(ctx context.Context) error {
 			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return 0, nil })
@@ -252,10 +251,18 @@ func TestOnlyAnUnsentCallCanBeRetried(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t, stores.Memory(t))
 	o.call("sent", nil)
-	o.call("dead", errNoTopic)
-	o.retry("dead")
-	o.resume(idem.Permanent(errNoTopic))
+
+	// Earlier releases stored dead letters without their input.
+	o.call("dead", idem.Permanent(errNoTopic))
+	note, err := engine.Inspect(t.Context(), o.driver, engine.LastFailureKey(keyOfEvent("dead")))
+	testenv.Must(t, err)
+	resolver, _ := driver.As[driver.Resolver](o.driver)
+	_, err = resolver.Resolve(t.Context(), driver.ResolveParams{
+		Key: note.Record.Key, Fence: note.Record.Fence, Action: driver.ResolveForget, Format: engine.RecordFormat,
+	})
+	testenv.Must(t, err)
 	o.wantNoLastFailure("dead")
+
 	for _, id := range []string{"sent", "dead"} {
 		if err := o.Retry(t.Context(), o.show(id), byAnn); !errors.Is(err, admin.ErrNotUnsent) {
 			t.Errorf("%s: got %v, want ErrNotUnsent", id, err)
@@ -282,7 +289,7 @@ func (r *refusing) Claim(ctx context.Context, p driver.ClaimParams) (driver.Clai
 func TestDeadLetterIsNotLostIfTheStoreFailsHalfWay(t *testing.T) {
 	t.Parallel()
 	d := &refusing{Driver: stores.Memory(t), refuses: func(p driver.ClaimParams) bool { return p.Key != keyOfEvent("e") }}
-	o := newOutbox(t, d, idem.WithDeadLetterInput())
+	o := newOutbox(t, d)
 	o.call("e", idem.Permanent(errNoTopic))
 	if got := o.show("e").Status; got != admin.Waiting {
 		t.Fatalf("the call is %s although its input was not kept, want waiting", got)
@@ -314,7 +321,7 @@ func (releaseless) Release(context.Context, driver.ReleaseParams) (driver.Releas
 func TestOperatorCanRepeatARetryThatStoppedAfterItsClaim(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		o := newOutbox(t, stores.Memory(t), idem.WithDeadLetterInput())
+		o := newOutbox(t, stores.Memory(t))
 		o.call("e", idem.Permanent(errNoTopic))
 		crashing := admin.New(releaseless{o.driver}, func(context.Context, admin.Change) {})
 		if err := crashing.Retry(t.Context(), o.show("e"), byAnn); !errors.Is(err, driver.ErrUnknown) {
@@ -336,7 +343,7 @@ func TestOperatorCanRepeatARetryThatStoppedAfterItsClaim(t *testing.T) {
 
 func TestForgettingOrEndingACallErasesItsErrorAndInput(t *testing.T) {
 	t.Parallel()
-	o := newOutbox(t, stores.Memory(t), idem.WithDeadLetterInput())
+	o := newOutbox(t, stores.Memory(t))
 	ctx, scope := t.Context(), idem.WithScope("publish")
 	for name, end := range map[string]func(id string) error{
 		"Forget":         func(id string) error { return o.op.Forget(ctx, id, scope) },
@@ -362,7 +369,7 @@ func TestDeadLetterIsKeptForItsRetentionAndAnErrorForWeeks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const week = 7 * 24 * time.Hour
-		o := newOutbox(t, stores.Memory(t), idem.WithDeadLetterInput(), idem.WithRetention(time.Minute), idem.WithFailureRetention(week))
+		o := newOutbox(t, stores.Memory(t), idem.WithRetention(time.Minute), idem.WithFailureRetention(week))
 		o.call("waiting", errNoTopic)
 		o.call("dead", idem.Permanent(errNoTopic))
 		o.call("expires", idem.Permanent(errNoTopic))

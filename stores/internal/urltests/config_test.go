@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
 	_ "github.com/idem-go/idem/stores/memory"
-	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 func pay(ctx context.Context, receipt string) (string, error) {
@@ -114,56 +112,4 @@ func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
 			t.Errorf("got %s, want %q and no password", got, want)
 		}
 	}
-}
-
-const notStrictWarning = "idemconfig: operation is not strict"
-
-func openWithLog(t *testing.T, c idemconfig.Config, opts ...idemconfig.Option) (*idemconfig.Registry, *testenv.Log) {
-	t.Helper()
-	log := new(testenv.Log)
-	r, err := idemconfig.Open(t.Context(), c, append(opts, idemconfig.WithOptions(idem.WithLogger(log.Logger())))...)
-	testenv.Must(t, err)
-	t.Cleanup(func() { testenv.Must(t, r.Close(context.WithoutCancel(t.Context()))) })
-	return r, log
-}
-
-func TestWarningNamesARealRiskThatStrictRemoves(t *testing.T) {
-	t.Parallel()
-	for _, guarantee := range []string{"at-least-once", "at-most-once", "exactly-once"} {
-		t.Run(guarantee, func(t *testing.T) {
-			t.Parallel()
-			store := "sqlite:" + filepath.Join(t.TempDir(), "idem.db")
-			for _, strict := range []bool{false, true} {
-				r, log := openWithLog(t, idemconfig.Config{Store: store, Operations: map[string]idemconfig.Operation{
-					"payments": {Guarantee: guarantee, Strict: strict},
-				}})
-				op, err := r.Operation("payments")
-				testenv.Must(t, err)
-
-				// The record from before the switch is still replayed.
-				deployment := fmt.Sprint("strict: ", strict)
-				wantReceipt(t, r, deployment, "strict: false")
-
-				stored := storesOutage(t, op, deployment)
-				if warned := len(log.Lines(notStrictWarning, "an outage can be stored")) == 1; warned != stored {
-					t.Errorf("%s: warned about outages: %t, but stored one: %t", deployment, warned, stored)
-				}
-
-				_, err = idemhttp.New(op, idemhttp.WithLogger(log.Logger()))
-				if warned := len(log.Lines(notStrictWarning)) == 1; warned == strict || warned != (err == nil) {
-					t.Errorf("%s: warned: %t, and middleware without a principal returned %v", deployment, warned, err)
-				}
-			}
-		})
-	}
-}
-
-func storesOutage(t *testing.T, op *idem.Operation, key string) bool {
-	t.Helper()
-	var err error
-	for range 2 {
-		err = idem.Do(t.Context(), key, func(context.Context) error { return errors.New("the bank is closed for maintenance") }, idem.On(op))
-	}
-	var replayed *idem.ReplayedError
-	return errors.As(err, &replayed)
 }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net/http"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,8 +21,8 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// strictOperation returns a strict operation, and the number of its hazards so far.
-func strictOperation(t *testing.T, alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, *atomic.Int64) {
+// countingHazards returns an operation, and the number of its hazards so far.
+func countingHazards(t *testing.T, alias idem.Alias, store driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, *atomic.Int64) {
 	t.Helper()
 	hazards := new(atomic.Int64)
 	count := idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
@@ -32,7 +30,7 @@ func strictOperation(t *testing.T, alias idem.Alias, store driver.Driver, g idem
 			hazards.Add(1)
 		}
 	}})
-	return stores.LenientOperation(t, alias, store, g, append(opts, idem.Strict(), count, idem.WithLogger(slog.New(slog.DiscardHandler)))...), hazards
+	return stores.Operation(t, alias, store, g, append(opts, count)...), hazards
 }
 
 func wantRefusal(t *testing.T, err error, remedies ...string) {
@@ -41,7 +39,7 @@ func wantRefusal(t *testing.T, err error, remedies ...string) {
 		t.Fatalf("got %v, want ErrConfig", err)
 	}
 	t.Log(err)
-	for _, text := range append(remedies, "Strict") {
+	for _, text := range remedies {
 		if !strings.Contains(err.Error(), text) {
 			t.Errorf("got %q, want it to name %s", err, text)
 		}
@@ -58,7 +56,7 @@ func underEachGuarantee(t *testing.T, test func(t *testing.T, store driver.Drive
 	}
 }
 
-func TestStrictStoresOnlyDeclaredFailuresInAnyOrderOfOptions(t *testing.T) {
+func TestOnlyDeclaredFailuresAreStored(t *testing.T) {
 	t.Parallel()
 	errClassified, errOfCopy, errOfCall := errors.New("classified"), errors.New("of the copy"), errors.New("of the call")
 	permanent := func(target error) idem.Option {
@@ -71,34 +69,31 @@ func TestStrictStoresOnlyDeclaredFailuresInAnyOrderOfOptions(t *testing.T) {
 	}
 
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-		for place := range 3 {
-			opts := []idem.OperationOption{permanent(errClassified), idem.ReplayableSentinel("declined", errDeclined)}
-			op, err := lenientOperation(t, g, slices.Insert(opts, place, idem.Strict())...).With(permanent(errOfCopy))
-			testenv.Must(t, err)
+		op, err := memoryOperation(t, g, permanent(errClassified), idem.ReplayableSentinel("declined", errDeclined)).With(permanent(errOfCopy))
+		testenv.Must(t, err)
 
-			for failure, want := range map[error]bool{
-				errClassified: true, errOfCopy: true, errOfCall: true, errDeclined: true, idem.Permanent(io.EOF): true, errors.New("unknown"): false,
-			} {
-				fail := func(context.Context) (int, error) { return 0, failure }
-				inStep := func(ctx context.Context) (int, error) { return idem.Step(ctx, "charge", fail) }
-				for where, fn := range map[string]func(context.Context) (int, error){"function": fail, "step": inStep} {
-					res, _ := idem.ExecuteResult(t.Context(), where+failure.Error(), fn, idem.On(op), permanent(errOfCall))
-					if res.Recorded != want {
-						t.Errorf("%v, Strict at %d: %q of a %s is stored: %v, want %v", g, place, failure, where, res.Recorded, want)
-					}
+		for failure, want := range map[error]bool{
+			errClassified: true, errOfCopy: true, errOfCall: true, errDeclined: true, idem.Permanent(io.EOF): true, errors.New("unknown"): false,
+		} {
+			fail := func(context.Context) (int, error) { return 0, failure }
+			inStep := func(ctx context.Context) (int, error) { return idem.Step(ctx, "charge", fail) }
+			for where, fn := range map[string]func(context.Context) (int, error){"function": fail, "step": inStep} {
+				res, _ := idem.ExecuteResult(t.Context(), where+failure.Error(), fn, idem.On(op), permanent(errOfCall))
+				if res.Recorded != want {
+					t.Errorf("%v: %q of a %s is stored: %v, want %v", g, failure, where, res.Recorded, want)
 				}
 			}
 		}
 	}
 }
 
-func TestStrictRefusesAResultWithARenamedField(t *testing.T) {
+func TestResultWithARenamedFieldIsRefused(t *testing.T) {
 	t.Parallel()
 	type before struct{ Cents int }
 	type after struct{ Amount int }
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		op := lenientOperationOn(t, store, g, idem.Strict(), idem.WithTypeName[before]("receipt"), idem.WithTypeName[after]("receipt"))
+		op := operationOn(t, store, g, idem.WithTypeName[before]("receipt"), idem.WithTypeName[after]("receipt"))
 		_, err := idem.Execute(t.Context(), "k", func(context.Context) (before, error) { return before{500}, nil }, idem.On(op))
 		testenv.Must(t, err)
 		if got, err := idem.Execute(t.Context(), "k", func(context.Context) (after, error) { return after{}, nil }, idem.On(op)); !errors.Is(err, idem.ErrUnreadable) {
@@ -107,33 +102,43 @@ func TestStrictRefusesAResultWithARenamedField(t *testing.T) {
 	})
 }
 
-func TestStrictKeepsTheInputOfADeadLetter(t *testing.T) {
+func TestDeadLetterKeepsItsInput(t *testing.T) {
 	t.Parallel()
-	for _, strict := range []bool{false, true} {
-		place := allstores.NewPlace(t, testenv.SQLite)
-		var opts []idem.OperationOption
-		if strict {
-			opts = append(opts, idem.Strict())
-		}
-		events := lenientOperationOn(t, place.Open(t).Driver, idem.AtLeastOnce, opts...)
-		announce, err := idem.Later(events, "announce", idem.KeyOf(func(string) string { return "k" }), func(context.Context, string) error {
-			return idem.Permanent(errDeclined)
-		})
-		testenv.Must(t, err)
-		testenv.Must(t, announce(t.Context(), "the text of the event"))
-		testenv.Must(t, events.Drain(t.Context()))
-		if kept := place.Contains(t, []byte("the text of the event")); kept != strict {
-			t.Errorf("strict: %v, but the input is kept: %v", strict, kept)
-		}
+	place := allstores.NewPlace(t, testenv.SQLite)
+	events := operationOn(t, place.Open(t).Driver, idem.AtLeastOnce)
+	announce, err := idem.Later(events, "announce", idem.KeyOf(func(string) string { return "k" }), func(context.Context, string) error {
+		return idem.Permanent(errDeclined)
+	})
+	testenv.Must(t, err)
+	testenv.Must(t, announce(t.Context(), "the text of the event"))
+	testenv.Must(t, events.Drain(t.Context()))
+	if !place.Contains(t, []byte("the text of the event")) {
+		t.Error("the store lacks the dead letter's input")
 	}
 }
 
-func TestAddingOrRemovingStrictKeepsAllRecords(t *testing.T) {
+func TestUndeclaredFailureDoesNotEndAJob(t *testing.T) {
+	t.Parallel()
+	events := memoryOperation(t, idem.AtLeastOnce)
+	publish, err := idem.Later(events, "publish", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+		return errors.New("the broker is down")
+	})
+	testenv.Must(t, err)
+	testenv.Must(t, publish(t.Context(), "order-7"))
+	testenv.Must(t, events.Drain(t.Context()))
+
+	record, found, err := events.Inspect(t.Context(), "order-7", idem.WithScope("publish"))
+	if err != nil || !found || record.Attempt != 1 || record.Recorded {
+		t.Errorf("got %+v, %v, want a record without an outcome after one run", record, err)
+	}
+}
+
+func TestAddingOrRemovingWithUniqueKeysKeepsAllRecords(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		plain, strict := lenientOperationOn(t, store, g), lenientOperationOn(t, store, g, idem.Strict(), idem.WithUniqueKeys())
-		for key, ops := range map[string][]*idem.Operation{"added": {plain, strict}, "removed": {strict, plain}} {
+		plain, unique := operationOn(t, store, g), operationOn(t, store, g, idem.WithUniqueKeys())
+		for key, ops := range map[string][]*idem.Operation{"added": {plain, unique}, "removed": {unique, plain}} {
 			runs := 0
 			for _, op := range ops {
 				got, err := idem.Execute(t.Context(), key, func(context.Context) (int, error) { runs++; return runs, nil },
@@ -146,31 +151,7 @@ func TestAddingOrRemovingStrictKeepsAllRecords(t *testing.T) {
 	})
 }
 
-func TestAddingStrictKeepsAStoredFailureAndTheStepsOfARun(t *testing.T) {
-	t.Parallel()
-	store := stores.Memory(t)
-	plain, strict := lenientOperationOn(t, store, idem.AtLeastOnce), lenientOperationOn(t, store, idem.AtLeastOnce, idem.Strict())
-	_ = idem.Do(t.Context(), "failed", func(context.Context) error { return errDeclined }, idem.On(plain))
-	if err := idem.Do(t.Context(), "failed", func(context.Context) error { return nil }, idem.On(strict)); !errors.As(err, new(*idem.ReplayedError)) {
-		t.Errorf("got %v, want the stored failure", err)
-	}
-
-	charges := 0
-	var keys []string
-	for _, op := range []*idem.Operation{plain, strict, plain} {
-		_ = idem.Do(t.Context(), "half done", func(ctx context.Context) error {
-			run, _ := idem.FromContext(ctx)
-			keys = append(keys, run.StepKey("ship"))
-			_, err := idem.Step(ctx, "charge", func(context.Context) (int, error) { charges++; return charges, nil })
-			return errors.Join(err, idem.Transient(io.EOF))
-		}, idem.On(op))
-	}
-	if charges != 1 || len(keys) != 3 || len(slices.Compact(keys)) != 1 {
-		t.Errorf("got %d charges and the keys %q; want one charge, and one key in three runs", charges, keys)
-	}
-}
-
-func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
+func TestNestedCallThatSharesItsKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		option  idem.ExecuteOption
@@ -186,8 +167,8 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 			t.Parallel()
 			underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 				t.Helper()
-				requests := lenientOperation(t, idem.AtLeastOnce)
-				orders, hazards := strictOperation(t, "orders", store, g)
+				requests := memoryOperation(t, idem.AtLeastOnce)
+				orders, hazards := countingHazards(t, "orders", store, g)
 				effects := 0
 				for _, tenant := range []string{"ann", "bob", "ann"} {
 					res, err := idem.ExecuteResult(t.Context(), "request", func(ctx context.Context) (string, error) {
@@ -200,7 +181,7 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 						}
 						continue
 					}
-					wantRefusal(t, err, "has no scope", "protect-a-function.md#calls-inside-a-handler")
+					wantRefusal(t, err, "has no scope", "WithUniqueKeys", "protect-a-function.md#calls-inside-a-handler")
 					if res.Recorded {
 						t.Error("the refusal is stored, so the corrected program cannot answer the request")
 					}
@@ -213,13 +194,13 @@ func TestStrictRefusesANestedCallThatSharesItsKey(t *testing.T) {
 	}
 }
 
-func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
+func TestJobThatSharesItsKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	store := allstores.Open(t, testenv.SQLite)
-	payments, _ := strictOperation(t, "payments", store, idem.ExactlyOnce)
+	payments, _ := countingHazards(t, "payments", store, idem.ExactlyOnce)
 	var published atomic.Int64
 	pay := func(opts ...idem.WrapOption) (hazards int64, _ error) {
-		events, reported := strictOperation(t, "events", store, idem.AtLeastOnce)
+		events, reported := countingHazards(t, "events", store, idem.AtLeastOnce)
 		announce, err := idem.Later(events, "announce", idem.KeyOf(func(id int) int { return id }), func(context.Context, int) error {
 			published.Add(1)
 			return nil
@@ -231,7 +212,7 @@ func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
 	}
 
 	_, err := pay()
-	wantRefusal(t, err, "has no scope", "protect-a-function.md#calls-inside-a-handler")
+	wantRefusal(t, err, "has no scope", "WithUniqueKeys", "protect-a-function.md#calls-inside-a-handler")
 	if published.Load() != 0 {
 		t.Errorf("got %d events before the refusal, want 0", published.Load())
 	}
@@ -240,12 +221,12 @@ func TestStrictRefusesACallOfLaterThatSharesItsKey(t *testing.T) {
 	}
 }
 
-func TestStrictAcceptsTheCallsThatIdemNestsItself(t *testing.T) {
+func TestCallsThatIdemNestsItselfNeedNoScope(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		payments, hazards := strictOperation(t, "payments", store, g)
-		ledger, ofLedger := strictOperation(t, "ledger", store, idem.ExactlyOnce)
+		payments, hazards := countingHazards(t, "payments", store, g)
+		ledger, ofLedger := countingHazards(t, "ledger", store, idem.ExactlyOnce)
 		one := func(context.Context) (int, error) { return 1, nil }
 		err := idem.Do(t.Context(), "request", func(ctx context.Context) error {
 			_, stepErr := idem.Step(ctx, "charge", one)
@@ -258,28 +239,28 @@ func TestStrictAcceptsTheCallsThatIdemNestsItself(t *testing.T) {
 	})
 }
 
-func TestStrictRefusesAReconcilerWithoutADelay(t *testing.T) {
+func TestReconcilerWithoutADelayIsRefused(t *testing.T) {
 	t.Parallel()
 	reconcile := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.NotRun(), nil })
 	effects := 0
 	charge := func(context.Context, string) (int, error) { effects++; return effects, nil }
-	strict := lenientOperation(t, idem.AtMostOnce, idem.Strict())
+	op := memoryOperation(t, idem.AtMostOnce)
 
 	for name, program := range map[string]func(a, b idem.Option) error{
-		"NewOperation": func(a, b idem.Option) error {
-			_, err := idem.NewOperation("payments", stores.Memory(t), idem.AtMostOnce, a, idem.Strict(), b)
+		"New": func(a, b idem.Option) error {
+			_, err := idem.New("payments", stores.Memory(t), idem.AtMostOnce, a, b)
 			return err
 		},
 		"With": func(a, b idem.Option) error {
-			_, err := strict.With(a, b)
+			_, err := op.With(a, b)
 			return err
 		},
 		"Wrap": func(a, b idem.Option) error {
-			_, err := idem.Wrap(strict, "charge", idem.KeyOf(strings.Clone), charge, a, b)
+			_, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), charge, a, b)
 			return err
 		},
 		"Execute": func(a, b idem.Option) error {
-			_, err := idem.Execute(t.Context(), "k", func(ctx context.Context) (int, error) { return charge(ctx, "k") }, idem.On(strict), a, b)
+			_, err := idem.Execute(t.Context(), "k", func(ctx context.Context) (int, error) { return charge(ctx, "k") }, idem.On(op), a, b)
 			return err
 		},
 	} {
@@ -295,11 +276,11 @@ func TestStrictRefusesAReconcilerWithoutADelay(t *testing.T) {
 	}
 }
 
-func TestStrictRefusesAMiddlewareThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
+func TestMiddlewareMustDecideAboutItsPrincipal(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		op, err := lenientOperationOn(t, store, g, idem.Strict()).With(idem.WithRetention(time.Hour))
+		op, err := operationOn(t, store, g).With(idem.WithRetention(time.Hour))
 		testenv.Must(t, err)
 		_, err = idemhttp.New(op)
 		wantRefusal(t, err, "idemhttp.WithPrincipal", "idemhttp.WithoutPrincipal")
@@ -322,8 +303,8 @@ func TestRefusalUndoesNothingAndTheCorrectedProgramGoesOn(t *testing.T) {
 	t.Parallel()
 	for g, want := range map[idem.Guarantee]error{idem.AtLeastOnce: nil, idem.AtMostOnce: idem.ErrOutcomeUnknown} {
 		store := stores.Memory(t)
-		requests, _ := strictOperation(t, "requests", store, g)
-		orders, _ := strictOperation(t, "orders", store, idem.AtLeastOnce)
+		requests, _ := countingHazards(t, "requests", store, g)
+		orders, _ := countingHazards(t, "orders", store, idem.AtLeastOnce)
 		charges := 0
 		pay := func(opts ...idem.ExecuteOption) error {
 			return idem.Do(t.Context(), "request", func(ctx context.Context) error {
@@ -343,7 +324,7 @@ func TestRefusalUndoesNothingAndTheCorrectedProgramGoesOn(t *testing.T) {
 func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		events, _ := strictOperation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		events, _ := countingHazards(t, "events", stores.Memory(t), idem.AtLeastOnce)
 		var refusals atomic.Int64
 		sent := make(chan string, 1)
 		announce, err := idem.Later(events, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
@@ -370,11 +351,11 @@ func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
 	})
 }
 
-func TestStrictStoresTheReplayedFailureOfANestedCallOnlyIfItIsNamed(t *testing.T) {
+func TestReplayedFailureOfANestedCallIsStoredOnlyIfItIsRegistered(t *testing.T) {
 	t.Parallel()
 	named := idem.ReplayableSentinel("declined", errDeclined)
 	for failure, want := range map[error]bool{errDeclined: true, idem.Permanent(io.EOF): false} {
-		orders, requests := lenientOperation(t, idem.AtLeastOnce, idem.Strict(), named), lenientOperation(t, idem.AtLeastOnce, idem.Strict(), named)
+		orders, requests := memoryOperation(t, idem.AtLeastOnce, named), memoryOperation(t, idem.AtLeastOnce, named)
 		order := func(ctx context.Context) (int, error) {
 			return idem.Execute(ctx, "1001", func(context.Context) (int, error) { return 0, failure }, idem.On(orders))
 		}
@@ -390,7 +371,7 @@ func TestResumeOnceInAHandlerDoesNotWorkForItsPrincipal(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store := stores.Memory(t)
-		events, hazards := strictOperation(t, "events", store, idem.AtLeastOnce)
+		events, hazards := countingHazards(t, "events", store, idem.AtLeastOnce)
 		sent, failure := 0, errBrokerDown
 		publish, err := idem.Later(events, "publish", idem.KeyOf(strings.Clone), func(ctx context.Context, event string) error {
 			return idem.Do(ctx, "mail "+event, func(context.Context) error {
@@ -414,7 +395,7 @@ func TestResumeOnceInAHandlerDoesNotWorkForItsPrincipal(t *testing.T) {
 func TestResumedJobInheritsNoScopeFromTheCallerOfResumeOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		events, _ := strictOperation(t, "events", stores.Memory(t), idem.AtLeastOnce)
+		events, _ := countingHazards(t, "events", stores.Memory(t), idem.AtLeastOnce)
 		var charged charge
 		failure := errBrokerDown
 		pay, err := idem.Later(events, "pay", idem.KeyOf(strings.Clone), func(ctx context.Context, order string) error {
@@ -433,11 +414,11 @@ func TestResumedJobInheritsNoScopeFromTheCallerOfResumeOnce(t *testing.T) {
 	})
 }
 
-func TestStrictAllowsARandomKeyOnlyAfterTheCommit(t *testing.T) {
+func TestRandomKeyIsAllowedOnlyAfterTheCommit(t *testing.T) {
 	t.Parallel()
 	underEachGuarantee(t, func(t *testing.T, store driver.Driver, g idem.Guarantee) {
 		t.Helper()
-		op, _ := strictOperation(t, "orders", store, g)
+		op, _ := countingHazards(t, "orders", store, g)
 		var refusal error
 		testenv.Must(t, idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
 			return idem.AfterCommit(ctx, func(ctx context.Context) { _, refusal = bridge.OutgoingKey(ctx) })
@@ -456,15 +437,11 @@ func TestViolatedDeferredConstraintIsNoFailureOfTheStore(t *testing.T) {
 	db.MustExec("CREATE TABLE " + seats + " (id integer UNIQUE DEFERRABLE INITIALLY DEFERRED)")
 	defer db.MustExec("DROP TABLE " + seats)
 
-	for name, opts := range map[idem.Alias][]idem.OperationOption{
-		"default": nil, "Strict": {idem.Strict()}, "ReplayableOnly": {idem.WithClassifier(idem.ReplayableOnly)},
-	} {
-		err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
-			tx, _ := idemsql.Tx(ctx)
-			return testenv.ErrorOf(tx.ExecContext(ctx, "INSERT INTO "+seats+" VALUES (7), (7)"))
-		}, idem.On(stores.LenientOperation(t, name, store, idem.ExactlyOnce, opts...)))
-		if err == nil || errors.Is(err, idem.ErrStore) {
-			t.Errorf("%s: got %v, want the error of the database", name, err)
-		}
+	err := idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
+		tx, _ := idemsql.Tx(ctx)
+		return testenv.ErrorOf(tx.ExecContext(ctx, "INSERT INTO "+seats+" VALUES (7), (7)"))
+	}, idem.On(operationOn(t, store, idem.ExactlyOnce)))
+	if err == nil || errors.Is(err, idem.ErrStore) {
+		t.Errorf("got %v, want the error of the database", err)
 	}
 }
