@@ -66,7 +66,7 @@ func TestShowPrintsTheKeyThatAStepHasPassedOn(t *testing.T) {
 func unsent(t *testing.T) (address string, resume func() []string) {
 	t.Helper()
 	address = newFile(t)
-	op, err := operation(t, open(t, address), "events", idem.AtLeastOnce).With(idem.WithDeadLetterInput(), idem.WithLeaseTTL(time.Hour))
+	op, err := operation(t, open(t, address), "events", idem.AtLeastOnce).With(idem.WithLeaseTTL(time.Hour))
 	testenv.Must(t, err)
 
 	type paid struct{ ID, Product string }

@@ -118,9 +118,9 @@ func protect(t *testing.T, transactional driver.Driver, g idem.Guarantee) protec
 	if g == idem.ExactlyOnce {
 		op = stores.Operation(t, "payments", transactional, g)
 	} else {
-		// Only NewOperation stores the unnamed error, which shows how an adapter replays an error
-		// that it can't restore.
-		op = stores.LenientOperation(t, "payments", stores.Memory(t), g, idem.ReplayableSentinel("declined", errNamed))
+		// Storing unnamed errors too shows how an adapter replays an error that it can't restore.
+		storeUnnamed := idem.WithClassifier(func(error) idem.FailureKind { return idem.KindDomain })
+		op = stores.Operation(t, "payments", stores.Memory(t), g, idem.ReplayableSentinel("declined", errNamed), storeUnnamed)
 	}
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 	testenv.Must(t, err)

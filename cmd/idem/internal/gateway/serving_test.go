@@ -34,7 +34,7 @@ func serve(t *testing.T, file string, store driver.Driver, service http.HandlerF
 	c, err := gateway.Parse([]byte(file))
 	testenv.Must(t, err)
 	c.Upstream, c.Listen, c.Admin = listen(t, service), testenv.Address(t), testenv.Address(t)
-	c = c.WithDefaults()
+	c = withTestDefaults(c)
 	s := &served{url: "http://" + c.Listen, admin: "http://" + c.Admin}
 	logger := slog.New(slog.NewTextHandler(&s.log, nil))
 	g, err := gateway.New(c, store, logger)

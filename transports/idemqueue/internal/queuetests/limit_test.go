@@ -47,27 +47,19 @@ func TestTransientFailuresDoNotCountTowardsTheLimit(t *testing.T) {
 		return idem.KindUnknown
 	})
 
-	for name, classifier := range map[string]idem.WrapOption{
-		"default":        idem.WithClassifier(func(error) idem.FailureKind { return idem.KindUnknown }),
-		"ReplayableOnly": idem.WithClassifier(idem.ReplayableOnly),
+	c := consume(t, stores.Memory(t), idem.AtLeastOnce, own, idemqueue.WithMaxFailures(2))
+	for i, err := range []error{
+		errBroken, idem.Transient(errBroken), errBusy, context.DeadlineExceeded, fmt.Errorf("dial: %w", syscall.ECONNREFUSED),
+		&idem.Error{Reason: idem.ErrInProgress},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			c := consumeOn(t, stores.LenientOperation(t, "orders", stores.Memory(t), idem.AtLeastOnce), classifier, own, idemqueue.WithMaxFailures(2))
-			for i, err := range []error{
-				errBroken, idem.Transient(errBroken), errBusy, context.DeadlineExceeded, fmt.Errorf("dial: %w", syscall.ECONNREFUSED),
-				&idem.Error{Reason: idem.ErrInProgress},
-			} {
-				c.end = func() error { return err }
-				c.wants(t, message{Header: "k"}, idemqueue.Retry, i+1)
-			}
-			c.end = func() error { return errBroken }
-			c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, c.runs+1)
-		})
+		c.end = func() error { return err }
+		c.wants(t, message{Header: "k"}, idemqueue.Retry, i+1)
 	}
+	c.end = func() error { return errBroken }
+	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, c.runs+1)
 }
 
-func TestStrictDoesNotSwitchTheLimitOff(t *testing.T) {
+func TestUndeclaredErrorsCountTowardsTheLimit(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.ExactlyOnce} {
 		op := stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g)
@@ -128,7 +120,7 @@ func TestViolatedConstraintCountsTowardsTheLimit(t *testing.T) {
 			defer db.MustExec("DROP TABLE " + orders)
 			db.MustExec("INSERT INTO " + orders + " VALUES (7)")
 
-			op := stores.Operation(t, "orders", store, idem.ExactlyOnce, idem.WithClassifier(idem.ReplayableOnly))
+			op := stores.Operation(t, "orders", store, idem.ExactlyOnce)
 			handle, err := idemqueue.Handler(op, "book", keyOf, func(ctx context.Context, _ message) error {
 				tx, _ := idemsql.Tx(ctx)
 				if _, err := tx.ExecContext(ctx, "INSERT INTO "+orders+" VALUES (7)"); !tc.ignored {

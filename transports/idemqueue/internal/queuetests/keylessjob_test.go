@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-func TestStrictLetsAMessageWithoutAKeyStoreAJob(t *testing.T) {
+func TestMessageWithoutAKeyCanStoreAJob(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce, idem.ExactlyOnce} {
 		store := allstores.Open(t, testenv.SQLite)

@@ -16,7 +16,7 @@ import (
 	idemclient "github.com/idem-go/idem/transports/idemhttp/client"
 )
 
-func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
+func TestRequestWithARandomKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
 		var charges, hazards atomic.Int64
@@ -49,8 +49,8 @@ func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
 			testenv.Must(t, err)
 			continue
 		}
-		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "Strict") || !strings.Contains(err.Error(), "ContextWithPurpose") {
-			t.Errorf("%v: got %v, want ErrConfig that names Strict and ContextWithPurpose", g, err)
+		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "ContextWithPurpose") {
+			t.Errorf("%v: got %v, want ErrConfig that names ContextWithPurpose", g, err)
 		}
 		if charges.Load() != 0 || hazards.Load() != 1 {
 			t.Errorf("%v: got %d charges and %d hazards, want 0 and 1", g, charges.Load(), hazards.Load())

@@ -15,21 +15,22 @@ import (
 	"github.com/idem-go/idem/transports/idemconnect"
 )
 
-func TestStrictRefusesAnInterceptorThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
+func TestInterceptorThatHasNotDecidedAboutItsPrincipalIsRefused(t *testing.T) {
 	t.Parallel()
 	store := stores.Memory(t)
 	methods := map[string]*idem.Operation{
-		unary: stores.LenientOperation(t, "refunds", store, idem.AtLeastOnce),
+		unary: stores.Operation(t, "refunds", store, idem.AtLeastOnce),
 		other: operation(t, store, idem.AtLeastOnce),
 	}
-	if _, err := idemconnect.Interceptor(methods); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "idemconnect.WithPrincipal") {
-		t.Errorf("got %v, want ErrConfig that names the option", err)
+	if _, err := idemconnect.Interceptor(methods); !errors.Is(err, idem.ErrConfig) ||
+		!strings.Contains(err.Error(), "idemconnect.WithPrincipal") || !strings.Contains(err.Error(), "idemconnect.WithoutPrincipal") {
+		t.Errorf("got %v, want ErrConfig that names both options", err)
 	}
 	_, err := idemconnect.Interceptor(methods, idemconnect.WithoutPrincipal())
 	testenv.Must(t, err)
 }
 
-func TestStrictRefusesARequestWithARandomKey(t *testing.T) {
+func TestRequestWithARandomKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	bank := serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), "connect")
 	bank.handle = func(context.Context, *connect.Request[pb.SimpleRequest]) (*connect.Response[pb.SimpleResponse], error) {

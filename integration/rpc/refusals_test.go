@@ -16,19 +16,22 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-func TestStrictRefusesAGRPCInterceptorThatHasNotDecidedAboutItsPrincipal(t *testing.T) {
+func TestGRPCInterceptorThatHasNotDecidedAboutItsPrincipalIsRefused(t *testing.T) {
 	t.Parallel()
 	methods := map[string]*idem.Operation{
 		pb.TestService_UnaryCall_FullMethodName: stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce),
 	}
-	if _, err := idemgrpc.UnaryServerInterceptor(methods); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "idemgrpc.WithPrincipal") {
-		t.Errorf("got %v, want ErrConfig that names the option", err)
+	_, err := idemgrpc.UnaryServerInterceptor(methods)
+	for _, want := range []string{"idemgrpc.WithPrincipal", "idemgrpc.WithoutPrincipal", "#if-the-deployment-adds-a-principal"} {
+		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want ErrConfig with %q", err, want)
+		}
 	}
-	_, err := idemgrpc.UnaryServerInterceptor(methods, idemgrpc.WithoutPrincipal())
+	_, err = idemgrpc.UnaryServerInterceptor(methods, idemgrpc.WithoutPrincipal())
 	testenv.Must(t, err)
 }
 
-func TestStrictRefusesAGRPCCallWithARandomKey(t *testing.T) {
+func TestGRPCCallWithARandomKeyIsRefused(t *testing.T) {
 	t.Parallel()
 	sent := 0
 	send := func(context.Context, string, any, any, *grpc.ClientConn, ...grpc.CallOption) error {
