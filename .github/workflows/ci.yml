@@ -35,7 +35,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # make compat builds released commits, and on main checks the pin
+          fetch-depth: 0 # make compat builds the previous release, and on main checks the pin
       - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2 # for MongoDB and moto, which come from conda-forge
         with:

@@ -41,9 +41,12 @@ func dial(t *testing.T, place allstores.Place) allstores.Store {
 	return server
 }
 
+// recordFormat is the format of the records that the checkout and the last release write.
+const recordFormat = 2
+
 func dump(t *testing.T, v *version, place allstores.Place) *fixture {
 	t.Helper()
-	f := &fixture{Format: v.format, Written: time.Now().UTC()}
+	f := &fixture{Format: recordFormat, Written: time.Now().UTC()}
 	switch place.Driver {
 	case "":
 		f.redisContent = dumpRedis(t, place)

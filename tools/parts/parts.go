@@ -62,7 +62,7 @@ var parts = []part{
 		name: "programs-recovery", servers: with(usualServers, mongoServers...),
 		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
 	},
-	// With more at once, building releases would starve the tests that hold short leases.
+	// With more at once, building the previous release would starve the tests that hold short leases.
 	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}, parallel: 8},
 	{name: "metrics", folders: []string{"examples/metrics"}, workspace: "examples/metrics"},
 }

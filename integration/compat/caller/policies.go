@@ -8,7 +8,7 @@ import (
 )
 
 // ofPolicies has the scenarios for a stored ExactlyOnce failure and for a key that WithRerunWindow
-// held. A version without those options plays them only to read the records of a later one.
+// held.
 var ofPolicies = map[string]scenario{
 	"stored decline": func(ctx context.Context, p *play) string {
 		if !p.store.Capabilities().Guarantees.Has(idem.ExactlyOnce) {

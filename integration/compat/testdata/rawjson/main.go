@@ -1,7 +1,7 @@
-// Rawjson stores json.RawMessage values as results, as a step, and as the input of a job, with each built-in codec that
-// takes them. "write" leaves the saga and the job unfinished, and "read" finishes them and prints what it received.
+// Rawjson reads the fixtures beside it, which have json.RawMessage values as results, as a step, and as the input of a job,
+// with each built-in codec that takes them. It finishes the saga and the job, and prints what it received.
 //
-//	rawjson write|read POSTGRESQL-URL TABLE
+//	rawjson POSTGRESQL-URL TABLE
 package main
 
 import (
@@ -25,14 +25,12 @@ import (
 type page[T any] struct{ Items []T }
 
 var (
-	ctx     = context.Background()
-	writing = os.Args[1] == "write"
-	charge  = json.RawMessage(`{"id":"ch_1"}`)
-	errDown = errors.New("the service is down")
+	ctx    = context.Background()
+	charge = json.RawMessage(`{"id":"ch_1"}`)
 )
 
 func main() {
-	store := must(idemsql.Open(ctx, must(sql.Open("postgres", os.Args[2])), idemsql.WithTable(os.Args[3])))
+	store := must(idemsql.Open(ctx, must(sql.Open("postgres", os.Args[1])), idemsql.WithTable(os.Args[2])))
 	for _, c := range []codec.Codec{codec.MessagePack(), codec.JSON()} {
 		op := must(idem.New(idem.Alias(c.Name()), store, idem.AtLeastOnce, idem.WithCodec(c),
 			idem.WithLeaseTTL(5*time.Second), idem.WithLogger(slog.New(slog.DiscardHandler))))
@@ -46,8 +44,7 @@ func main() {
 
 func result[T any](op *idem.Operation, key string, value T) {
 	got, err := idem.Execute(ctx, key, func(context.Context) (T, error) {
-		failUnlessWriting(key)
-		return value, nil
+		return value, fmt.Errorf("%s ran again", key)
 	}, idem.On(op), idem.WithFingerprint(value))
 	fmt.Printf("%s: %s, %v\n", key, must(json.Marshal(got)), err)
 }
@@ -55,12 +52,8 @@ func result[T any](op *idem.Operation, key string, value T) {
 func saga(op *idem.Operation) {
 	got, err := idem.Execute(ctx, "saga", func(ctx context.Context) (string, error) {
 		charged, err := idem.Step(ctx, "charge", func(context.Context) (json.RawMessage, error) {
-			failUnlessWriting("the step")
-			return charge, nil
+			return nil, errors.New("the step ran again")
 		})
-		if err == nil && writing {
-			err = errDown
-		}
 		return string(charged), err
 	}, idem.On(op))
 	fmt.Printf("saga: %s, %v\n", got, err)
@@ -69,19 +62,10 @@ func saga(op *idem.Operation) {
 func job(op *idem.Operation) {
 	received := make(chan json.RawMessage, 1)
 	keyOf := func(json.RawMessage) (string, error) { return "event", nil }
-	publish := must(idem.Later(op, "publish", keyOf, func(_ context.Context, event json.RawMessage) error {
+	must(idem.Later(op, "publish", keyOf, func(_ context.Context, event json.RawMessage) error {
 		received <- event
-		if writing {
-			return errDown
-		}
 		return nil
 	}))
-	if writing {
-		check(publish(ctx, charge))
-		<-received
-		check(op.Drain(ctx))
-		return
-	}
 
 	// The job is due after a backoff. The limit only ends the wait for one that can't be read.
 	for start := time.Now(); len(received) == 0; time.Sleep(100 * time.Millisecond) {
@@ -91,12 +75,6 @@ func job(op *idem.Operation) {
 		check(op.ResumeOnce(ctx))
 	}
 	fmt.Printf("job: %s\n", <-received)
-}
-
-func failUnlessWriting(what string) {
-	if !writing {
-		log.Fatalf("%s ran again", what)
-	}
 }
 
 func check(err error) {
