@@ -55,6 +55,8 @@ func TestCallsTakeAKnownNumberOfRequests(t *testing.T) {
 				key := func(id string) (string, error) { return id, nil }
 				pay, err := idem.Wrap(op, "pay", key, func(context.Context, string) (int, error) { return 1, nil }, options...)
 				testenv.Must(t, err)
+				testenv.Must(t, op.Verify(t.Context()))
+				requests() // those of Verify
 
 				for i := range 20 {
 					for _, want := range []int{c.want, 1} {
