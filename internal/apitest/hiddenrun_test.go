@@ -8,6 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/bridge"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/operations"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -25,10 +26,13 @@ func requestBehindRouter(ctx context.Context) context.Context {
 	return request
 }
 
-func TestRoutersOwnContextIsAcceptedButReportedWhereItIsUnsafe(t *testing.T) {
+func TestRoutersOwnContextIsRefusedWhereItIsUnsafe(t *testing.T) {
 	t.Parallel()
 	nestedCall := func(ctx context.Context, other *outbox) error { return idem.Do(ctx, "13", nothing, idem.On(other.op)) }
 	job := func(ctx context.Context, other *outbox) error { return other.publish(ctx, idem.JoinKey("north", "13")) }
+	forget := func(ctx context.Context, other *outbox) error { return other.op.Forget(ctx, "13") }
+	ledger := stores.Operation(t, "ledger", inMemoryTransactions{spy.New(t)}, idem.ExactlyOnce, idem.WithUniqueKeys())
+	transaction := func(ctx context.Context, _ *outbox) error { return idem.Do(ctx, "13", nothing, idem.On(ledger)) }
 	hook := func(ctx context.Context, _ *outbox) error { return idem.AfterCommit(ctx, func(context.Context) {}) }
 	request := func(purpose string) func(context.Context, *outbox) error {
 		return func(ctx context.Context, _ *outbox) error {
@@ -39,32 +43,64 @@ func TestRoutersOwnContextIsAcceptedButReportedWhereItIsUnsafe(t *testing.T) {
 	for name, row := range map[string]struct {
 		guarantee idem.Guarantee
 		use       func(context.Context, *outbox) error
-		hazards   int
+		remedy    string // what the refusal names, or "" if the use is safe
 	}{
-		"nested call without a scope": {idem.AtLeastOnce, nestedCall, 1},
-		"job in a transaction":        {idem.ExactlyOnce, job, 1},
-		"hook in a transaction":       {idem.ExactlyOnce, hook, 1},
-		"hook without a transaction":  {idem.AtLeastOnce, hook, 0},
-		"request with a purpose":      {idem.AtLeastOnce, request("charge"), 1},
-		"request without a purpose":   {idem.AtLeastOnce, request(""), 0},
-		"request that never repeats":  {idem.AtMostOnce, request("charge"), 0},
+		"nested call without a scope":  {idem.AtLeastOnce, nestedCall, "WithUniqueKeys"},
+		"job in a transaction":         {idem.ExactlyOnce, job, "pass the context"},
+		"job without a transaction":    {idem.AtLeastOnce, job, ""},
+		"Forget in a transaction":      {idem.ExactlyOnce, forget, "pass the context"},
+		"Forget without a transaction": {idem.AtLeastOnce, forget, ""},
+		"transaction in a transaction": {idem.ExactlyOnce, transaction, "pass the context"},
+		"transaction on its own":       {idem.AtLeastOnce, transaction, ""},
+		"hook in a transaction":        {idem.ExactlyOnce, hook, ""},
+		"hook without a transaction":   {idem.AtLeastOnce, hook, ""},
+		"request with a purpose":       {idem.AtLeastOnce, request("charge"), "pass the context"},
+		"request without a purpose":    {idem.AtLeastOnce, request(""), "ContextWithPurpose"},
+		"request that never repeats":   {idem.AtMostOnce, request("charge"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var store driver.Driver = stores.Memory(t)
 			if row.guarantee == idem.ExactlyOnce {
-				store = inMemoryTransactions{spy.New(t)}
+				store = allstores.Open(t, testenv.SQLite)
 			}
 			observer, hazards := operations.CollectingTexts(idem.NoticeHazard)
 			other := newOutbox(t, stores.Memory(t), observer)
 
-			testenv.Must(t, idem.Do(t.Context(), "k", func(ctx context.Context) error {
+			err := idem.Do(t.Context(), "k", func(ctx context.Context) error {
 				return row.use(routersOwn(ctx), other)
-			}, idem.On(operationOn(t, store, row.guarantee, observer)), idem.WithScope("north")))
+			}, idem.On(operationOn(t, store, row.guarantee, observer)), idem.WithScope("north"))
 			testenv.Must(t, other.op.Drain(t.Context()))
-			if len(*hazards) != row.hazards {
-				t.Errorf("got the hazards %q, want %d", *hazards, row.hazards)
+
+			wantHazards := 0
+			if row.remedy == "" {
+				testenv.Must(t, err)
+			} else {
+				wantRefusal(t, err, row.remedy, "serve-http.md#if-you-pass-the-routers-own-context")
+				other.want(t)
+				wantHazards = 1
+			}
+			if len(*hazards) != wantHazards {
+				t.Errorf("got the hazards %q, want %d", *hazards, wantHazards)
 			}
 		})
+	}
+}
+
+func TestAfterCommitWaitsForTheTransactionThatTheRoutersContextHides(t *testing.T) {
+	t.Parallel()
+	op := operationOn(t, allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
+	for key, result := range map[string]error{"committed": nil, "rolled back": errDeclined} {
+		ran := false
+		_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
+			testenv.Must(t, idem.AfterCommit(routersOwn(ctx), func(context.Context) { ran = true }))
+			if ran {
+				t.Errorf("%s: the callback ran before the transaction ended", key)
+			}
+			return result
+		}, idem.On(op))
+		if want := result == nil; ran != want {
+			t.Errorf("%s: the callback ran: %v, want %v", key, ran, want)
+		}
 	}
 }
