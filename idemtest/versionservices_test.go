@@ -168,7 +168,7 @@ func resuming[In any](in In) version {
 		op := quietOperation(p, "payments", idem.AtLeastOnce, idem.WithTypeName[In]("input"))
 		p.Resume(op)
 		fn := inStep("charge", charging)(p)
-		pay, err := idem.Wrap(op, "pay", fixedKey[In]("order-7"), func(ctx context.Context, _ In) (string, error) { return fn(ctx) }, idem.Resumable())
+		pay, err := idem.Wrap(op, "pay", fixedKey[In]("order-7"), func(ctx context.Context, _ In) (string, error) { return fn(ctx) }, idem.Resumable(), idem.WithoutFingerprint())
 		p.Must(err)
 		return Func(func(ctx context.Context) (string, error) { return pay(ctx, in) })
 	}
@@ -303,7 +303,7 @@ func wrappingBill(b body, opts ...idem.WrapOption) version {
 	return func(p *Process) Call {
 		fn := b(p)
 		pay, err := idem.Wrap(quietOperation(p, "payments", idem.AtLeastOnce), "pay", fixedKey[bill]("order-7"),
-			func(ctx context.Context, _ bill) (string, error) { return fn(ctx) }, opts...)
+			func(ctx context.Context, _ bill) (string, error) { return fn(ctx) }, append(opts, idem.WithoutFingerprint())...)
 		p.Must(err)
 		return Func(func(ctx context.Context) (string, error) { return pay(ctx, bill{500, 1}) })
 	}

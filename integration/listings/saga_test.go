@@ -124,7 +124,7 @@ func TestResumeReconcilesAfterA21HourWindowButNotAfterA23HourOne(t *testing.T) {
 				return idem.Succeeded("payment-1"), nil
 			}
 			payOutOnce, err := idem.Wrap(payouts, "pay out", idem.KeyOf(func(p Payout) string { return p.Key }), timeOutAfterAStep,
-				idem.Resumable(), idem.WithReconcile(findPayment), idem.WithReconcileAfter(59*time.Minute))
+				idem.Resumable(), idem.WithReconcile(findPayment), idem.WithReconcileAfter(59*time.Minute), idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			wantError(t, testenv.ErrorOf(payOutOnce(t.Context(), annsPayout)), forgetful.ErrTimeout)
 

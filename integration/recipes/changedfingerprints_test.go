@@ -87,7 +87,7 @@ func TestSagasNewInputFieldNeedsOmitzero(t *testing.T) {
 func wrappingAPayment(opts ...idem.WrapOption) version {
 	return func(p *process) endpoint {
 		pay := must(idem.Wrap(p.ordersOp(), "pay", idem.KeyOf(func(in orderPayment) string { return in.Order }),
-			func(ctx context.Context, in orderPayment) (string, error) { return p.fulfill(ctx, in.Order) }, opts...))
+			func(ctx context.Context, in orderPayment) (string, error) { return p.fulfill(ctx, in.Order) }, append(opts, idem.WithoutFingerprint())...))
 		return func(ctx context.Context, order string) (string, error) {
 			return pay(ctx, orderPayment{Order: order, Cents: 5})
 		}

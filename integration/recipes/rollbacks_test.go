@@ -39,7 +39,7 @@ func comparingCarts(opts ...idem.WrapOption) version {
 	return func(p *process) endpoint {
 		key := idem.KeyOf(func(c cart) string { return c.Item })
 		fulfill := func(ctx context.Context, c cart) (string, error) { return p.fulfill(ctx, c.Item) }
-		pay := must(idem.Wrap(p.ordersOp(), "pay", key, fulfill, opts...))
+		pay := must(idem.Wrap(p.ordersOp(), "pay", key, fulfill, append(opts, idem.WithoutFingerprint())...))
 		return func(ctx context.Context, order string) (string, error) {
 			return pay(ctx, cart{Item: order, Memo: "for Ann"})
 		}

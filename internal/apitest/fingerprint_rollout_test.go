@@ -3,6 +3,7 @@ package apitest_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -187,7 +188,7 @@ func callWrapped(
 ) error {
 	t.Helper()
 	key := idem.KeyOf(func(r receipt) string { return keyPrefix + r.ID })
-	pay, err := idem.Wrap(operationOn(t, store, idem.AtLeastOnce), "pay", key, fn, append(opts, version...)...)
+	pay, err := idem.Wrap(operationOn(t, store, idem.AtLeastOnce), "pay", key, fn, slices.Concat(opts, version, []idem.WrapOption{idem.WithoutFingerprint()})...)
 	testenv.Must(t, err)
 	return testenv.ErrorOf(pay(t.Context(), receipt{ID: "r-1", Amount: 5}))
 }

@@ -169,13 +169,35 @@ func TestUnknownOutcomeOfAHeldOrResumableCallLastsForever(t *testing.T) {
 	})
 }
 
-func TestFingerprintOfAReleasedCallWithoutStepsLastsTenMinutes(t *testing.T) {
+func TestFingerprintOfAReleasedCallLastsForTheRetentionButAtLeastADay(t *testing.T) {
+	t.Parallel()
+	for name, l := range map[string]lifetime{
+		"default":         lasts(day),
+		"short retention": lasts(day, idem.WithRetention(time.Hour)),
+		"long retention":  lasts(week, idem.WithRetention(week)),
+	} {
+		aroundLimit(t, name, l.limit, func(t *testing.T, pause time.Duration, expired bool) {
+			t.Helper()
+			op := memoryOperation(t, idem.AtLeastOnce, l.opts...)
+			timedOut := charge{Err: context.DeadlineExceeded}
+			wantCall(t, &timedOut, op, context.DeadlineExceeded, idem.WithFingerprint("alice"))
+
+			time.Sleep(pause)
+			wantCall(t, new(charge), op, onlyIf(!expired, idem.ErrMismatch), idem.WithFingerprint("bob"))
+		})
+	}
+}
+
+func TestFingerprintLastsTenMinutesAfterAnOperatorRecordsNotRun(t *testing.T) {
 	t.Parallel()
 	aroundLimit(t, "other request", 10*time.Minute, func(t *testing.T, pause time.Duration, expired bool) {
 		t.Helper()
-		op := memoryOperation(t, idem.AtLeastOnce, idem.WithRetention(week))
+		op := memoryOperation(t, idem.AtLeastOnce)
 		timedOut := charge{Err: context.DeadlineExceeded}
 		wantCall(t, &timedOut, op, context.DeadlineExceeded, idem.WithFingerprint("alice"))
+		seen, _, err := op.Inspect(t.Context(), "pay-42")
+		testenv.Must(t, err)
+		testenv.Must(t, op.Correct(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(seen)))
 
 		time.Sleep(pause)
 		wantCall(t, new(charge), op, onlyIf(!expired, idem.ErrMismatch), idem.WithFingerprint("bob"))

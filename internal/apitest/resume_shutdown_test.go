@@ -43,7 +43,7 @@ func TestShutdownJustBeforeACallIsResumedDelaysItByOnlyALease(t *testing.T) {
 		cartRecord(t, stopping, driver.StateReleased)
 
 		next := operationOn(t, store, idem.AtLeastOnce, idem.WithLeaseTTL(lease))
-		_, err := idem.Wrap(next, "checkout", cartID, c.run, idem.Resumable())
+		_, err := idem.Wrap(next, "checkout", cartID, c.run, idem.Resumable(), idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		resumeFor(t, next, lease+5*time.Second)
 
@@ -65,7 +65,7 @@ func TestShutdownDoesNotCancelAResumedFunction(t *testing.T) {
 			stop()
 			time.Sleep(time.Second)
 			return in.Cents, ctx.Err()
-		}, idem.Resumable())
+		}, idem.Resumable(), idem.WithoutFingerprint())
 		testenv.Must(t, err)
 
 		testenv.Must(t, op.Resume(resumeCtx))

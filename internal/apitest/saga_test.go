@@ -298,6 +298,7 @@ func TestEachFormOfSagaMovesTheMoneyAndTellsTheCallerAsDocumented(t *testing.T) 
 
 		// The other forms that are correct.
 		{[]string{"refund"}, "joined", refunded},
+		{[]string{"refund"}, "only the decline", refunded},
 		{[]string{"batch", "parallel steps"}, "joined", restIsPaid},
 		{fallbacks, "joined", paid},
 		{[]string{"canceled charge"}, "joined", sagaOutcome{Money: "charged, refunded", KeyEnds: true, First: "declined", Last: "declined"}},
@@ -308,7 +309,7 @@ func TestEachFormOfSagaMovesTheMoneyAndTellsTheCallerAsDocumented(t *testing.T) 
 
 		// A step or a call is lost, and idem reports it.
 		{unrecognizedRefunds, "joined", declinedWithHazard},
-		{[]string{"refund", "batch", "parallel steps"}, "only the decline", declinedWithHazard},
+		{[]string{"batch", "parallel steps"}, "only the decline", declinedWithHazard},
 		{[]string{"canceled charge"}, "only the decline", sagaOutcome{Money: "charged", KeyEnds: true, First: "declined", Last: "declined", Hazard: true}},
 
 		// Nothing is lost, but idem can't know that.

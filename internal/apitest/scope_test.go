@@ -16,7 +16,7 @@ func TestOuterScopeIsRefusedWhereThereIsNone(t *testing.T) {
 		return idem.Do(ctx, "k", nothing, idem.On(op), idem.WithOuterScope())
 	}, idem.On(op)), idem.ErrConfig)
 
-	_, err := idem.Wrap(op, "checkout", cartID, new(checkout).run, idem.WithOuterScope(), idem.Resumable())
+	_, err := idem.Wrap(op, "checkout", cartID, new(checkout).run, idem.WithOuterScope(), idem.Resumable(), idem.WithoutFingerprint())
 	wantError(t, err, idem.ErrConfig)
 }
 

@@ -22,6 +22,6 @@ func TestFingerprintBytesAreAdvisedOnlyForExecuteAndDo(t *testing.T) {
 func TestWrapWarnsThatRemovingAFormerNameRepeatsCalls(t *testing.T) {
 	t.Parallel()
 	pay := func(_ context.Context, r receipt) (receipt, error) { return r, nil }
-	_, err := idem.Wrap(memoryOperation(t, idem.AtLeastOnce), "pay", receiptKey, pay, idem.WithFormerName("charge"))
+	_, err := idem.Wrap(memoryOperation(t, idem.AtLeastOnce), "pay", receiptKey, pay, idem.WithFormerName("charge"), idem.WithoutFingerprint())
 	testenv.WantMessage(t, err, "WithFormerKey", "earlier calls run again")
 }

@@ -175,6 +175,8 @@ func TestGrantedClaimIsNotTakenForAMismatch(t *testing.T) {
 		op := operationOn(t, store, idem.AtLeastOnce)
 		failWithOldFingerprint := func() {
 			wantMatch(t, call(t.Context(), op, returning(io.EOF), old), io.EOF)
+			// A different request can take over the key only if the first one didn't run.
+			testenv.Must(t, op.Correct(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(recordOf(t, op))))
 			time.Sleep(time.Hour)
 		}
 
@@ -183,6 +185,7 @@ func TestGrantedClaimIsNotTakenForAMismatch(t *testing.T) {
 		wantError(t, call(timeoutAfter(t, time.Second), op, forbidden(t), idem.WithFingerprint("new")), idem.ErrStore)
 
 		time.Sleep(time.Hour)
+		testenv.Must(t, op.Forget(t.Context(), "pay-42"))
 		failWithOldFingerprint()
 		runs := 0
 		testenv.Must(t, call(t.Context(), op, func(ctx context.Context) error {

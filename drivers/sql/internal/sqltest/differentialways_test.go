@@ -240,7 +240,7 @@ var withdrawalKey = idem.KeyOf(func(w withdrawal) string { return w.key })
 
 func (b *bank) wrapped(op *idem.Operation, opts ...idem.WrapOption) keyedCall {
 	b.t.Helper()
-	withdraw, err := idem.Wrap(op, "withdraw", withdrawalKey, func(ctx context.Context, w withdrawal) (int, error) { return 0, w.body(ctx) }, opts...)
+	withdraw, err := idem.Wrap(op, "withdraw", withdrawalKey, func(ctx context.Context, w withdrawal) (int, error) { return 0, w.body(ctx) }, append(opts, idem.WithoutFingerprint())...)
 	testenv.Must(b.t, err)
 	return func(ctx context.Context, key string, body differential.Body) error {
 		_, err := withdraw(ctx, withdrawal{key, body})
