@@ -27,9 +27,8 @@ func TestConcurrentOrdersOnTwoServersEachHaveTheirOwnCharge(t *testing.T) {
 			}
 			return request, nil
 		}
-		s.charge = func(ctx context.Context, key string, o Order) (Receipt, error) {
-			id, err := s.send(ctx, "charge", key, fmt.Sprintf("charges %d cents for %s", o.Cents, o.ID))
-			return Receipt{ID: id, Cents: o.Cents}, err
+		s.charge = func(ctx context.Context, key string, o Order) (string, error) {
+			return s.send(ctx, "charge", key, fmt.Sprintf("charges %d cents for %s", o.Cents, o.ID))
 		}
 		servers[i] = s
 	}

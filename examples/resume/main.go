@@ -34,17 +34,9 @@ type Order struct {
 	Cents int
 }
 
-// Receipt is what the provider reports about a charge.
-type Receipt struct {
-	ID    string
-	Cents int
-}
-
-var errEarlierCharge = errors.New("the card was charged for an earlier version of the order")
-
 // server is one of the two payment servers.
 type server struct {
-	charge   func(ctx context.Context, key string, o Order) (Receipt, error)
+	charge   func(ctx context.Context, key string, o Order) (chargeID string, err error)
 	send     func(ctx context.Context, service, key, request string) (id string, err error)
 	name     string
 	payments *idem.Operation
@@ -128,30 +120,24 @@ func newServerOn(store driver.Driver, name string, lease time.Duration) (s *serv
 
 // pay has three steps. If it runs again, idem skips the ones that already finished.
 func (s *server) pay(ctx context.Context, o Order) (string, error) {
-	receipt, err := idem.Step(ctx, "charge", func(ctx context.Context) (Receipt, error) {
+	chargeID, err := idem.Step(ctx, "charge", func(ctx context.Context) (string, error) {
 		attempt, _ := idem.FromContext(ctx)
 		return s.charge(ctx, attempt.StepKey("send"), o)
 	})
 	if err != nil {
 		return "", err
 	}
-	// If the order was edited after a timeout, the provider may return the first charge. No retry
-	// can fix that, so someone has to refund that charge or collect the difference. They must not
-	// settle the key as succeeded before then, which would skip this check.
-	if receipt.Cents != o.Cents {
-		return "", errEarlierCharge
-	}
 
 	if s.name == "server 1" {
 		die()
 	}
-	if _, err := s.step(ctx, "order", fmt.Sprintf("creates %s, which was paid with %s", o.ID, receipt.ID)); err != nil {
+	if _, err := s.step(ctx, "order", fmt.Sprintf("creates %s, which was paid with %s", o.ID, chargeID)); err != nil {
 		return "", err
 	}
 	if _, err := s.step(ctx, "mail", "mails the receipt"); err != nil {
 		return "", err
 	}
-	return "paid with " + receipt.ID, nil
+	return "paid with " + chargeID, nil
 }
 
 // step sends a request to a service. It includes a key because a step runs again if the process
@@ -164,9 +150,9 @@ func (s *server) step(ctx context.Context, service, request string) (string, err
 }
 
 // printCharge stands for the payment provider.
-func (s *server) printCharge(_ context.Context, _ string, o Order) (Receipt, error) {
+func (s *server) printCharge(_ context.Context, _ string, o Order) (string, error) {
 	s.sayf("charges %d cents for %s", o.Cents, o.ID)
-	return Receipt{ID: "ch_1", Cents: o.Cents}, nil
+	return "ch_1", nil
 }
 
 // printRequest stands for the other services.
