@@ -62,10 +62,9 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 			}
 			var ops []*idem.Operation
 			for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
-				op, err := idem.New("payments", s.Store, g)
-				testenv.Must(t, err)
+				op := stores.Operation(t, "payments", s.Store, g)
 				ops = append(ops, op)
-				_, err = idem.Execute(t.Context(), "key", func(context.Context) (int, error) {
+				_, err := idem.Execute(t.Context(), "key", func(context.Context) (int, error) {
 					t.Error("the function ran")
 					return 0, nil
 				}, idem.On(op))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -46,7 +45,6 @@ func (r *warningRecorder) warnings() (described []string) {
 	for _, line := range r.log.Lines("level=WARN") {
 		match := warningPattern.FindStringSubmatch(line)
 		switch {
-		case strings.Contains(line, "the pool has no size limit"): // from the first call's Verify
 		case match == nil:
 			described = append(described, line)
 		case match[3] == "0":

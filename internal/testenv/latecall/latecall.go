@@ -8,7 +8,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const (
@@ -136,10 +136,8 @@ func (s Situation) runOnce(t *testing.T, store driver.Driver) *charge {
 func newOperation(t *testing.T, store driver.Driver, lease time.Duration) *idem.Operation {
 	t.Helper()
 
-	op, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithRerunWindow(window), idem.WithRetention(retention),
-		idem.WithLeaseTTL(lease), idem.WithLogger(slog.New(slog.DiscardHandler)))
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithRerunWindow(window), idem.WithRetention(retention),
+		idem.WithLeaseTTL(lease))
 }
 
 // crashing returns a store that leaves every claim behind, with a lease that has already expired.

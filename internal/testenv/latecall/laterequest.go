@@ -5,14 +5,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const (
@@ -130,9 +129,7 @@ func (c Claimant) newKey(t *testing.T, store driver.Driver) string {
 func (c Claimant) operation(t *testing.T, store driver.Driver) *idem.Operation {
 	t.Helper()
 
-	op, err := idem.New("payments", store, c.guarantee, idem.WithLeaseTTL(endlessLease), idem.WithLogger(slog.New(slog.DiscardHandler)))
-	testenv.Must(t, err)
-	return op
+	return stores.Operation(t, "payments", store, c.guarantee, idem.WithLeaseTTL(endlessLease))
 }
 
 // call runs work in the first callback that follows the claim.
