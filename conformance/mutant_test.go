@@ -133,6 +133,7 @@ func (f fault) harnessFor(bubble bool) Harness {
 			return m
 		},
 		Peer:   func(_ testing.TB, d driver.Driver) driver.Driver { return d },
+		Reopen: func(_ testing.TB, d driver.Driver) driver.Driver { return d },
 		Skewed: func(_ testing.TB, d driver.Driver) driver.Driver { return d },
 		Effect: func(ctx context.Context, id string) error {
 			if m := mutantOf(ctx); f.effect != nil {

@@ -23,7 +23,11 @@ const clockSkew = 5 * time.Millisecond
 // that the driver allows.
 func (c Config) Harness() conformance.Harness {
 	h := &harness{config: c}
-	return conformance.Harness{Open: h.open, Peer: h.openPeerDriver, Advance: h.advance, Contains: h.contains}
+	suite := conformance.Harness{Open: h.open, Peer: h.openPeerDriver, Advance: h.advance, Contains: h.contains}
+	if c.Reopen != nil {
+		suite.Reopen = h.reopen
+	}
+	return suite
 }
 
 type harness struct {
@@ -50,6 +54,16 @@ func (h *harness) openPeerDriver(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
 	p := h.storeFor(t, d)
 	return h.newDriver(t, p, h.config.openSecondClient(t, p.backend), time.Duration(p.peerCount.Add(1)%2)*clockSkew)
+}
+
+func (h *harness) reopen(t testing.TB, d driver.Driver) driver.Driver {
+	t.Helper()
+	p := h.storeFor(t, d)
+	p.backend = h.config.Reopen(t, p.backend)
+	if p.backend == nil {
+		t.Fatal("kvtest: Config.Reopen returned a nil backend")
+	}
+	return h.newDriver(t, p, p.backend, 0)
 }
 
 // newDriver returns a driver whose clock runs ahead of the testStore's by offset.

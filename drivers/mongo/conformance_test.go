@@ -84,6 +84,7 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 			return open(tb, connect(tb, opts), collection, h)
 		},
 		Peer:   peer,
+		Reopen: peer,
 		Skewed: peer,
 		Remote: func(tb testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
 			tb.Helper()

@@ -120,7 +120,7 @@ func harness(t *testing.T, url string, clocks *storeclock.Clocks, open, openPeer
 			places.Store(d, p)
 			return d
 		},
-		Peer: peer, Skewed: peer,
+		Peer: peer, Reopen: peer, Skewed: peer,
 		Interrupt: func(_ testing.TB, d driver.Driver) { placeOf(d).proxy.Cut() },
 		Remote: func(tb testing.TB, d driver.Driver) (driver.Driver, conformance.Network) {
 			tb.Helper()

@@ -51,8 +51,8 @@ func conform(t *testing.T, o rueidis.ClientOption) {
 	h.first = h.dial(t, o, new(net.Dialer).DialContext)
 	h.second = h.dial(t, o, new(net.Dialer).DialContext)
 	conformance.Run(t, conformance.Harness{
-		Open: h.open, Peer: h.peer, Skewed: h.skewed, Contains: h.contains, Remote: h.remote, Advance: h.clocks.Advance,
-		Name: "Redis", Report: "../../conformance/REPORT.md",
+		Open: h.open, Peer: h.peer, Reopen: h.peer, Skewed: h.skewed, Contains: h.contains, Remote: h.remote,
+		Advance: h.clocks.Advance, Name: "Redis", Report: "../../conformance/REPORT.md",
 	})
 }
 

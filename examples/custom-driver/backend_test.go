@@ -14,7 +14,10 @@ import (
 
 func TestBackend(t *testing.T) {
 	t.Parallel()
-	kvtest.Run(t, kvtest.Config{Open: open})
+	kvtest.Run(t, kvtest.Config{
+		Open:   open,   // a new, empty store each time
+		Reopen: reopen, // closes the store, and opens the same data again
+	})
 }
 
 func TestHistories(t *testing.T) {
@@ -22,9 +25,31 @@ func TestHistories(t *testing.T) {
 	histories.Check(t, kvtest.Config{Open: open}.Harness(), histories.Options{})
 }
 
+// fileBackend remembers its database, so that reopen can close it.
+type fileBackend struct {
+	*boltdriver.Backend
+
+	db *bbolt.DB
+}
+
 func open(t testing.TB) idemkv.Backend {
 	t.Helper()
-	db, err := bbolt.Open(filepath.Join(t.TempDir(), "idem.db"), 0o600, &bbolt.Options{NoSync: true}) // never NoSync in production
+	return openFile(t, filepath.Join(t.TempDir(), "idem.db"))
+}
+
+func reopen(t testing.TB, b idemkv.Backend) idemkv.Backend {
+	t.Helper()
+	db := b.(fileBackend).db
+	path := db.Path()
+	if err := db.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return openFile(t, path)
+}
+
+func openFile(t testing.TB, path string) fileBackend {
+	t.Helper()
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true}) // never NoSync in production
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,5 +59,5 @@ func open(t testing.TB) idemkv.Backend {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return backend
+	return fileBackend{backend, db}
 }

@@ -38,6 +38,10 @@ func TestHistories(t *testing.T) {
 func config(first, second clientv3.KV) kvtest.Config {
 	var prefixes sync.Map
 
+	peer := func(_ testing.TB, b idemkv.Backend) idemkv.Backend {
+		prefix, _ := prefixes.Load(b)
+		return etcddriver.New(second, prefix.(string))
+	}
 	return kvtest.Config{
 		Open: func(testing.TB) idemkv.Backend {
 			prefix := testenv.UniqueName() + "/"
@@ -45,9 +49,7 @@ func config(first, second clientv3.KV) kvtest.Config {
 			prefixes.Store(backend, prefix)
 			return backend
 		},
-		Peer: func(_ testing.TB, b idemkv.Backend) idemkv.Backend {
-			prefix, _ := prefixes.Load(b)
-			return etcddriver.New(second, prefix.(string))
-		},
+		Peer:   peer,
+		Reopen: peer,
 	}
 }

@@ -71,6 +71,11 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 		prefixes.Store(s, prefix)
 		return s
 	}
+	peer := func(t testing.TB, d driver.Driver) driver.Driver {
+		t.Helper()
+		prefix, _ := prefixes.Load(d)
+		return store(t, second, prefix)
+	}
 	conformance.Run(t, conformance.Harness{
 		Open: func(t testing.TB) driver.Driver {
 			t.Helper()
@@ -79,11 +84,8 @@ func conform(t *testing.T, o *redis.UniversalOptions) {
 			return store(t, first, prefix)
 		},
 		Advance: clocks.Advance,
-		Peer: func(t testing.TB, d driver.Driver) driver.Driver {
-			t.Helper()
-			prefix, _ := prefixes.Load(d)
-			return store(t, second, prefix)
-		},
+		Peer:    peer,
+		Reopen:  peer,
 		Skewed: func(t testing.TB, d driver.Driver) driver.Driver {
 			t.Helper()
 			prefix, _ := prefixes.Load(d)

@@ -69,6 +69,11 @@ func sqliteHarness() conformance.Harness {
 			return allstores.TableContains(t, of(d).db, "idem_records", text)
 		},
 		Peer: peer, Skewed: peer,
+		Reopen: func(t testing.TB, d driver.Driver) driver.Driver {
+			t.Helper()
+			testenv.Must(t, of(d).db.Close())
+			return peer(t, d)
+		},
 		Effect: func(ctx context.Context, id string) error { return effect(id)(ctx) },
 		Effects: func(ctx context.Context, id string) (n int, err error) {
 			d, ok := conformance.DriverFrom(ctx)

@@ -32,6 +32,7 @@ type store struct {
 
 func connectToEmptyStore(t testing.TB, addr string) *store
 func openPeer(testing.TB, driver.Driver) driver.Driver
+func reopen(testing.TB, idemkv.Backend) idemkv.Backend
 func writeEffect(ctx context.Context, id string) error
 func countEffects(ctx context.Context, id string) (int, error)
 
