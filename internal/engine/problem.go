@@ -30,6 +30,7 @@ type Problem struct { //nolint:errname // Execute turns it into another error
 	Err        error
 	RetryAfter time.Duration      // 0: no hint, or the hint is derived from Record
 	Final      bool               // OutcomeUnknown: the outcome stays unknown until somebody records it
+	IsManual   bool               // OutcomeUnknown: no run can finish the request, so an operator has to
 	Record     driver.ClaimResult // InProgress: describes the other call, as far as it is known
 }
 
