@@ -36,8 +36,8 @@ import (
 // An Option changes what a console shows and allows.
 type Option func(*handler) error
 
-// WithActions lets users resolve keys that have no outcome, correct outcomes, rerun idem.Later
-// jobs, and delete records.
+// WithActions lets users resolve keys that have no outcome, settle the step at which a call
+// stopped, correct outcomes, rerun idem.Later jobs, and delete records.
 //
 // The function you pass decides who may make changes. Have it return the user's name for the audit
 // log, or an error to deny access, in which case the user sees the message and can still view
@@ -53,8 +53,8 @@ func WithActions(who func(*http.Request) (string, error)) Option {
 	}
 }
 
-// WithResults shows stored results and failures, as well as the input and last error of idem.Later
-// jobs. Be aware that these can contain personal data.
+// WithResults shows stored results and failures, as well as the input and last error of jobs and
+// resumable calls. Be aware that these can contain personal data.
 func WithResults() Option {
 	return func(h *handler) error {
 		h.showResults = true

@@ -12,12 +12,14 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// handler serves the pages. Its fields do not change after [New].
+// handler serves the pages. Its settings do not change after [New].
 type handler struct {
 	store       *admin.Store
 	logger      *slog.Logger
 	authorize   func(*http.Request) (string, error) // nil if the console is read-only
 	showResults bool
+
+	submissions submissions
 }
 
 // response is the result of handling a request: a page, or a redirect to another page.

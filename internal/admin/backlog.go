@@ -45,7 +45,7 @@ type jobsByOperationAndName map[[2]string]*Function
 
 func (all jobsByOperationAndName) add(r *driver.Record, found *Record) {
 	name := found.Function()
-	if name == "" || found.Status != Waiting && found.Status != Running && found.Status != Failed {
+	if name == "" || found.Status != Waiting && found.Status != Running && !found.isListedAsDeadLetter() {
 		return
 	}
 	id := [2]string{found.Operation, name}
@@ -54,11 +54,18 @@ func (all jobsByOperationAndName) add(r *driver.Record, found *Record) {
 	}
 
 	f := all[id]
-	if found.Status == Failed {
+	if found.isListedAsDeadLetter() {
 		f.DeadLetters++
 	} else if f.add(r) {
 		f.Oldest = r.Key
 	}
+}
+
+// isListedAsDeadLetter reports whether the record is a job that ended without success, and that
+// won't run unless someone acts. That includes one whose outcome was corrected to "not run," which
+// has no input for Resume.
+func (r Record) isListedAsDeadLetter() bool {
+	return r.Function() != "" && (r.Status == Failed || r.Status == Released && r.Attempt > 0)
 }
 
 func (all jobsByOperationAndName) sorted() []*Function {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"github.com/idem-go/idem/internal/identity"
 )
 
 // Printable escapes the invisible characters in s, such as ones that control a terminal or change
@@ -26,6 +28,9 @@ func Printable(s string) string {
 	}
 	return b.String()
 }
+
+// PrintableName returns a key, scope, or operation as the console shows it.
+func PrintableName(name string) string { return Printable(identity.EncodeHex(name)) }
 
 func isUnprintable(r rune) bool { return !unicode.IsPrint(r) }
 

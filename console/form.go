@@ -1,0 +1,117 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/idem-go/idem/internal/admin"
+)
+
+// These are the actions that a form can request.
+const (
+	actionSucceeded     = "succeeded"
+	actionFailed        = "failed"
+	actionResponse      = "response"
+	actionNotRun        = "not-run"
+	actionStepSucceeded = "step-succeeded"
+	actionStepFailed    = "step-failed"
+	actionForget        = "forget"
+	actionRetry         = "retry"
+	actionRetryAll      = "retry-all"
+)
+
+// changeForm is what a user fills in to change a record.
+type changeForm struct {
+	Action              string
+	Result              string // the function's or step's result as JSON
+	Failure             string // the function's or step's error message
+	Code, Headers, Body string // the status, header lines and body of the HTTP response, for actionResponse
+	Step, Sentinel      string // the step's name, and its error's, for actionStepSucceeded and actionStepFailed
+	Why                 string
+	Fence               int64 // the record's fence when the user saw it
+	Status              admin.Status
+	Revision            string // see [admin.Record]
+	Replace             bool   // the user replaces an outcome that the record or step already has
+	Override            bool   // the user insists on an outcome that looks wrong
+	Unsent              bool   // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
+}
+
+func readForm(r *http.Request) changeForm {
+	text := func(name string) string {
+		return strings.TrimSpace(strings.ReplaceAll(r.PostForm.Get(name), "\r\n", "\n"))
+	}
+	fence, _ := strconv.ParseInt(text("fence"), 10, 64) // a malformed fence becomes 0, which matches no record
+	return changeForm{
+		Action: text("action"), Result: text("result"), Failure: text("failure"), Why: text("why"),
+		Code: text("code"), Headers: text("headers"), Body: strings.ReplaceAll(r.PostForm.Get("body"), "\r\n", "\n"),
+		Step: r.PostForm.Get("step"), Sentinel: text("sentinel"),
+		Fence: fence, Status: admin.Status(text("status")), Revision: text("revision"),
+		Replace: text("replace") != "", Override: text("override") != "", Unsent: text("unsent") != "",
+	}
+}
+
+// IsForStep reports whether the form records a step's outcome instead of changing the call.
+func (f changeForm) IsForStep() bool {
+	return f.Action == actionStepSucceeded || f.Action == actionStepFailed
+}
+
+// finding is the outcome that a form records, if it records one.
+type finding struct {
+	ofCall admin.Finding
+	ofStep admin.StepFinding
+}
+
+// toFinding validates the form. Its errors are shown to the user.
+func (f changeForm) toFinding() (found finding, err error) {
+	switch {
+	case f.Action == actionForget, f.Action == actionRetry, f.Action == actionRetryAll:
+	case f.IsForStep():
+		found.ofStep, err = f.toStepFinding()
+		found.ofStep.Replace, found.ofStep.Unchecked = f.Replace, f.Override
+	default:
+		found.ofCall, err = f.toCallFinding()
+		if f.Override {
+			found.ofCall = found.ofCall.Unchecked()
+		}
+	}
+	if err == nil && f.Why == "" {
+		err = errors.New("enter a reason for the audit log")
+	}
+	return found, err
+}
+
+var errNoMessage = errors.New("enter the error message that callers should receive")
+
+func (f changeForm) toCallFinding() (admin.Finding, error) {
+	switch {
+	case f.Action == actionSucceeded:
+		return admin.FoundSuccess([]byte(f.Result))
+	case f.Action == actionFailed && f.Failure == "":
+		return admin.Finding{}, errNoMessage
+	case f.Action == actionFailed:
+		return admin.FoundFailure(f.Failure), nil
+	case f.Action == actionResponse:
+		status, err := strconv.Atoi(f.Code)
+		if err != nil {
+			return admin.Finding{}, errors.New("enter the status as a number, such as 201")
+		}
+		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), []byte(f.Body))
+	case f.Action == actionNotRun:
+		return admin.FoundNotRun(), nil
+	}
+	return admin.Finding{}, errors.New("choose what happened to this call before you submit the form")
+}
+
+func (f changeForm) toStepFinding() (admin.StepFinding, error) {
+	switch {
+	case f.Action == actionStepSucceeded:
+		return admin.FoundStepSuccess(f.Step, []byte(f.Result))
+	case f.Sentinel == "":
+		return admin.StepFinding{}, errors.New("enter the name that your program gives the error in idem.ReplayableSentinel")
+	case f.Failure == "":
+		return admin.StepFinding{}, errNoMessage
+	}
+	return admin.FoundStepFailure(f.Step, f.Sentinel, f.Failure), nil
+}

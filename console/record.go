@@ -1,0 +1,113 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/idem-go/idem/internal/admin"
+)
+
+// lookupTimeout is how long a record's page waits for a search through other records, which on
+// Redis reads every key. After that, the page leaves a sample out, or links to a full search for
+// interrupted steps.
+const lookupTimeout = 2 * time.Second
+
+// recordData contains the data for a record's page.
+type recordData struct {
+	Record   admin.Record
+	Now      time.Time
+	Results  bool
+	Corrects bool   // see [admin.Store.Corrects]
+	User     string // empty if the user may not change the record, in which case Refusal explains why
+	Refusal  string
+	Done     string     // the message after a change
+	Form     changeForm // the form that the user just submitted
+	Problem  string     // why the form was not accepted
+
+	OffersOverride bool
+	SearchedSteps  bool     // Interrupted is complete
+	Interrupted    []string // the steps that began but didn't finish
+
+	Sample, StepSample *admin.Outcome // recent results of the function, and of StepToSettle
+}
+
+// IsSaga reports whether the page offers to continue the call, instead of asking whether it ran.
+func (d recordData) IsSaga() bool {
+	return d.Record.Status != admin.Waiting && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
+}
+
+// StepToSettle names the step whose outcome the user can record or correct, or returns "".
+func (d recordData) StepToSettle() string {
+	switch {
+	case len(d.Interrupted) == 1:
+		return d.Interrupted[0]
+	case len(d.Interrupted) == 0 && d.Record.SettledStep != nil && d.Record.Status == admin.Unknown:
+		return d.Record.SettledStep.Name
+	}
+	return ""
+}
+
+func (h *handler) record(r *http.Request) (response, error) {
+	return h.showRecord(r, changeForm{}, nil)
+}
+
+// showRecord returns a record's page. If the user's form was rejected, the page shows it again
+// along with the reason.
+func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (response, error) {
+	query := r.URL.Query()
+	record, err := h.store.Show(r.Context(), keyFromQuery(query))
+	if err != nil {
+		return response{}, err
+	}
+	page := recordData{
+		Record: record, Now: time.Now(), Results: h.showResults, Corrects: h.store.Corrects(), Form: f,
+		Done: doneMessage(query, &record), OffersOverride: f.Override || isOverridable(problem),
+	}
+	page.User, page.Refusal = h.authorizedUser(r)
+	if problem != nil {
+		page.Problem = "Nothing was changed. " + errorSentence(problem)
+	}
+
+	if err := h.findInterruptedSteps(r.Context(), &page, query.Has("steps") || f.IsForStep()); err != nil {
+		return response{}, err
+	}
+	if page.User != "" && h.showResults {
+		h.findSamples(r.Context(), &page)
+	}
+	return response{template: "record", title: admin.PrintableName(record.Key), data: page}, nil
+}
+
+func (h *handler) findInterruptedSteps(ctx context.Context, page *recordData, isRequested bool) (err error) {
+	if !page.Record.Status.Open() || !isRequested && !page.Record.HasProgress() {
+		return nil
+	}
+	if !isRequested {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+	}
+
+	page.Interrupted, err = h.store.InterruptedSteps(ctx, &page.Record)
+	page.SearchedSteps = err == nil
+	if !isRequested || errors.Is(err, admin.ErrUnsupported) {
+		return nil
+	}
+	return err
+}
+
+// findSamples ignores errors, because the page is useful without a sample, and a submitted form is
+// checked again.
+func (h *handler) findSamples(ctx context.Context, page *recordData) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	if name := page.StepToSettle(); name != "" {
+		samples, _ := h.store.SampleStepResults(ctx, &page.Record, name)
+		page.StepSample = samples.Recent()
+	}
+	if r := &page.Record; r.Function() == "" && (r.Status.Open() || r.Status.Ended()) {
+		samples, _ := h.store.SampleResults(ctx, r)
+		page.Sample = samples.Recent()
+	}
+}

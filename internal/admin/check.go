@@ -1,0 +1,132 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/idem-go/idem/internal/outcome"
+)
+
+var (
+	// ErrWrongKind is returned if an operator entered an HTTP response for a function's key, or a
+	// function's result for an HTTP request.
+	ErrWrongKind = errors.New("callers would be unable to read this outcome")
+
+	// ErrDoubtful is returned for an outcome that's probably a mistake. [Finding.Unchecked]
+	// overrides it.
+	ErrDoubtful = errors.New("the outcome needs an override")
+)
+
+type doubtfulError string
+
+func (e doubtfulError) Error() string      { return string(e) }
+func (doubtfulError) Is(target error) bool { return target == ErrDoubtful }
+
+const noResultTypeName = "struct{}"
+
+// Check keeps an operator from entering a result that callers can't use, and returns the samples
+// that it judged by. r comes from [Store.Show]. The error wraps [ErrWrongKind] or [ErrDoubtful], or
+// is the store's.
+func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error) {
+	isJob := r.Function() != ""
+	switch {
+	case f.isResponse && (isJob || r.Input != nil): // only a wrapped function stores its input
+		return Samples{}, errNotARequest
+	case f.result == nil, f.unchecked:
+		return Samples{}, nil
+	case isJob:
+		return Samples{}, Samples{encrypted: r.isEncrypted}.checkPlaintext(f.result)
+	}
+
+	samples, err := s.SampleResults(ctx, r)
+	switch {
+	case err != nil:
+	case samples.IsRequest(r):
+		err = checkIsResponse(f.result)
+	case f.isResponse && (len(samples.results) > 0 || len(r.Scopes) == 0 && !isShortened(r.Stored.Scope)):
+		err = errNotARequest
+	case f.isResponse:
+		err = doubtfulError("neither the key's scope nor any other record shows that it belongs to an HTTP request, " +
+			"and a function can't read a response")
+	default:
+		err = samples.checkShape(f.result)
+	}
+	if err != nil {
+		return samples, err
+	}
+	return samples, samples.checkPlaintext(f.result)
+}
+
+var errNotARequest = fmt.Errorf("%w because the key doesn't belong to an HTTP request; enter the function's result", ErrWrongKind)
+
+// IsRequest reports whether r appears to belong to an HTTP request, judging by the samples, or else
+// by its scope's name.
+func (s Samples) IsRequest(r *Record) bool {
+	hasScopes := len(r.Scopes) > 0 || isShortened(r.Stored.Scope)
+	return hasScopes && s.hasType(httpResponseTypeName) || len(s.results) == 0 && r.IsRoute()
+}
+
+// IsRequest is like [Samples.IsRequest], but also takes the samples.
+func (s *Store) IsRequest(ctx context.Context, r *Record) bool {
+	samples, _ := s.SampleResults(ctx, r) // without samples, the scope's name decides
+	return samples.IsRequest(r)
+}
+
+func checkIsResponse(result []byte) error {
+	var res response
+	const advice = "enter the response's status, headers, and body"
+	if outcome.DecodeFromOperator(result, &res) != nil { // omit the error, which would name this package's types
+		return fmt.Errorf("%w because the key belongs to an HTTP request; %s", ErrWrongKind, advice)
+	}
+	if err := res.check(); err != nil {
+		return fmt.Errorf("%w because the key belongs to an HTTP request (%w); %s", ErrWrongKind, err, advice)
+	}
+	return nil
+}
+
+// checkShape accepts a result that resembles any of the samples, because unscoped calls of several
+// functions share a scope.
+func (s Samples) checkShape(result []byte) error {
+	hasOtherType := func(o *Outcome) bool { return o.Type != noResultTypeName }
+	hasResults := slices.ContainsFunc(s.results, hasOtherType)
+	switch {
+	case isNull(result) && (!hasResults || s.hasType(noResultTypeName)), len(s.results) > 0 && !hasResults:
+		return nil
+	case s.hasType(rpcResponseTypeName), s.hasType(mcpResultTypeName): // an empty message is a valid one
+		return nil
+	}
+
+	var difference string
+	for _, o := range slices.Backward(s.results) {
+		if o.isComparable() && hasOtherType(o) {
+			if difference = shapeDifference(result, o.Result); difference == "" && !isEmptyUnlike(result, o.Result) {
+				return nil
+			}
+		}
+	}
+	switch {
+	case difference != "":
+		return doubtfulError("the result is unlike the recent ones, because " + difference +
+			", so callers may receive an error or zero values")
+	case outcome.IsEmptyJSON(result):
+		return doubtfulError("callers would receive an empty result, such as a payment without an ID; enter the real result, " +
+			"or null if the function returns none")
+	}
+	return nil
+}
+
+func isEmptyUnlike(result, sample []byte) bool {
+	return outcome.IsEmptyJSON(result) && !outcome.IsEmptyJSON(sample)
+}
+
+func (s Samples) checkPlaintext(result []byte) error {
+	if !s.encrypted || isNull(result) {
+		return nil
+	}
+	return doubtfulError("this operation encrypts its records, but the result would be stored unencrypted and kept forever; " +
+		"to encrypt it, call Operation.Resolve from your code")
+}
+
+func isNull(result []byte) bool { return string(result) == "null" }
