@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemrabbitmq"
 )
 
@@ -54,7 +55,7 @@ var rabbitBroker = broker{
 					_ = m.Nack(false, true)
 					return
 				}
-				_ = idemrabbitmq.Settle(ctx, m, d)
+				_ = idemrabbitmq.Settle(ctx, m, d, idemqueue.KeptByBroker)
 			}, from)
 			return nil
 		})
