@@ -70,6 +70,7 @@ func (r stubReply) interrupted() stubReply {
 type stubRequest struct {
 	text   string
 	values []sqldriver.NamedValue
+	lookUp func(key any) any // finds a value in the request's context
 }
 
 // newStubServer returns a server with a store. The test fails if the store keeps a connection.
@@ -205,7 +206,7 @@ func (s stubStatement) QueryContext(ctx context.Context, values []sqldriver.Name
 }
 
 func (s stubStatement) run(ctx context.Context, values []sqldriver.NamedValue) (*stubResult, error) {
-	reply := s.server.replyTo(stubRequest{text: s.text, values: values})
+	reply := s.server.replyTo(stubRequest{text: s.text, values: values, lookUp: ctx.Value})
 	select {
 	case <-time.After(reply.delay):
 		return &stubResult{reply: reply}, reply.err

@@ -237,6 +237,26 @@ func TestSweepForAJoinedTransactionRunsAloneInTheBackground(t *testing.T) {
 	})
 }
 
+func TestSweepForAJoinedTransactionHasItsCallersValuesButNotItsTransaction(t *testing.T) {
+	t.Parallel()
+	type tenantKey struct{}
+	synctest.Test(t, func(t *testing.T) {
+		server := sweptServer(t, PostgreSQL, nil)
+		tx := server.begin(t)
+		ctx, cancel := context.WithCancel(context.WithValue(tx, tenantKey{}, "acme"))
+		cancel()
+		testenv.Must(t, server.store.sweeper.maybeSweepInJoinedTx(ctx, server.store.db.executorForTx(tx)))
+		time.Sleep(time.Minute)
+
+		server.wantSweeps(t, 1)
+		for _, r := range server.requests(stmt.EarliestDue) {
+			if tenant, open := r.lookUp(tenantKey{}), r.lookUp(openTxKey{}); tenant != "acme" || open != nil {
+				t.Errorf("got the tenant %v and the transaction %v, want acme and none", tenant, open)
+			}
+		}
+	})
+}
+
 func TestSweepInAJoinedSQLiteTransactionReturnsItsError(t *testing.T) {
 	t.Parallel()
 	server := sweptServer(t, SQLite, stubReplies{stmt.Purge: {err: errDiskFull}})

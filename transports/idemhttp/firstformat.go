@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/identity"
@@ -34,7 +35,7 @@ type firstFormatRequestOption struct {
 
 func (m *middleware) appendFirstFormatOptions(opts []idem.ExecuteOption, r *http.Request, body []byte, bodyWasReplaced bool) []idem.ExecuteOption {
 	f := &firstFormatRequestOption{
-		config: &m.config, request: r, method: r.Method, path: r.URL.EscapedPath(), query: r.URL.RawQuery,
+		config: &m.config, request: r, method: strings.ToUpper(r.Method), path: r.URL.EscapedPath(), query: r.URL.RawQuery,
 		contentType: firstHeaderValue(r.Header["Content-Type"]), contentEncoding: firstHeaderValue(r.Header["Content-Encoding"]),
 		body: body, bodyWasReplaced: bodyWasReplaced,
 	}

@@ -144,3 +144,16 @@ func TestNackBehindInstantAckCountsOnlyUnderExactlyOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyFunctionsOutageBehindInstantAckMakesADeadLetter(t *testing.T) {
+	t.Parallel()
+	lookUp := func(*message.Message) (string, error) { return "", idem.Transient(errors.New("the registry is down")) }
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(new(testenv.Log).Logger()))
+	once, err := idemwatermill.Middleware(op, lookUp)
+	testenv.Must(t, err)
+
+	err = deliverBehindInstantAck(t, func(*message.Message) error { return nil }, once)
+	if !idemwatermill.IsDeadLetter(err) {
+		t.Errorf("got %v, want a dead letter", err)
+	}
+}
