@@ -61,7 +61,7 @@ func BenchmarkGateway(b *testing.B) {
 	}
 	gateway := testenv.Address(b)
 	serve := exec.CommandContext(b.Context(), program, "serve", "--upstream", service.URL, "--listen", gateway,
-		"--admin", "127.0.0.1:0", "--principal", "none", "--store", place.DSN+"#"+place.Table)
+		"--admin", "127.0.0.1:0", "--principal", "none", "--key-host", "shop", "--store", place.DSN+"#"+place.Table)
 	testenv.Must(b, serve.Start())
 	b.Cleanup(func() { _ = serve.Wait() })
 

@@ -67,7 +67,7 @@ func TestKeyHostThatIsAddedLaterMustBeTheStoredHost(t *testing.T) {
 		}
 
 		s.bank.next(none, lostReply)
-		expect(t, "the first requests", order(s.startGateway(service.URL), "a.test:8080"), []int{200, 502})
+		expect(t, "the first requests", order(s.startGateway(service.URL, "--keys-per-host"), "a.test:8080"), []int{200, 502})
 		s.passAndPurge(pause)
 		expect(t, "the retries", order(s.startGateway(service.URL, "--key-host", "a.test:8080"), "b.test:8080"), []int{200, 409})
 		expect(t, "charges", s.bank.charges(), "tea, cake")

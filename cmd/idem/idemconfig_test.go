@@ -1,0 +1,43 @@
+package main
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/idemconfig"
+	"github.com/idem-go/idem/internal/testenv"
+)
+
+// These tests of idemconfig are here because the root module has no YAML library.
+
+func TestKeySpaceThatYAMLChangesIsRefused(t *testing.T) {
+	t.Parallel()
+	for typed, keeps := range map[string]string{
+		"010": `"8"`, "1.10": `"1.1"`, "True": `"true"`, "&space 010 # renamed": `"8"`,
+		`"010"`: "", "2027": "", "&space 2027 # renamed": "", "charges": "", "": "",
+	} {
+		var config idemconfig.Config
+		file := "store: " + newFile(t) + "\noperations:\n  payments:\n    guarantee: at-least-once\n    strict: true\n    keySpace: " + typed
+		testenv.Must(t, yaml.UnmarshalWithOptions([]byte(file), &config, yaml.Strict()))
+
+		registry, err := idemconfig.Open(t.Context(), config)
+		if keeps == "" {
+			testenv.Must(t, err)
+			testenv.Must(t, registry.Close(t.Context()))
+		} else if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "write "+keeps+" to keep") {
+			t.Errorf("%s: got %v, want ErrConfig that says to write %s", typed, err, keeps)
+		}
+	}
+}
+
+func TestYAMLLibraryStillRejectsAnOperationsUnknownField(t *testing.T) {
+	t.Parallel()
+	err := yaml.UnmarshalWithOptions([]byte("operations: {payments: {retension: 7d}}"), new(idemconfig.Config), yaml.Strict())
+	if err == nil || !strings.Contains(err.Error(), "retension") {
+		t.Errorf("got %v, want an error that names the field", err)
+	}
+}
