@@ -24,4 +24,6 @@ var (
 	ctx      context.Context
 	orders   *idem.Operation
 	err      error
+
+	saveDeadLetter func(context.Context, jetstream.Msg, error) error
 )
