@@ -101,7 +101,7 @@ type orderPayment struct {
 
 func TestConstantFingerprintIsRepairedInTwoDeployments(t *testing.T) {
 	t.Parallel()
-	constant := idem.WithFingerprint("Cents")
+	constant := idem.WithFingerprint("v1") // Wrap refuses a constant that looks like a field's name
 	wasConstant := idem.WithFormerInputFingerprint(func(orderPayment) idem.ExecuteOption { return constant })
 	mistaken := wrappingAPayment(constant)
 	between := wrappingAPayment()

@@ -119,8 +119,8 @@ func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 	})
 }
 
-// A call without a finished step keeps its record for only a day after a transient failure. Its
-// retry then runs under the new key, and sends the provider a different StepKey.
+// A call without a fingerprint or a finished step keeps its record for only a day after a transient
+// failure. Its retry then runs under the new key, and sends the provider a different StepKey.
 func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 	t.Parallel()
 	wasACharge := idem.WithFormerKey(func(key string, scopes []string) (string, []string) {
@@ -129,10 +129,12 @@ func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 	compared := idem.WithInputFingerprint()
 
 	expectHarm(t, nil, harm{"charged again": "timed-out"}, map[string]deployment{
-		"Execute becomes Wrap":  {executing(), wrapping("pay", orderAsKey, formerScopes())},
-		"a renamed function":    {wrapping("charge", orderAsKey), wrapping("pay", orderAsKey, formerScopes("charge"))},
+		"Execute becomes Wrap": {executing(), wrapping("pay", orderAsKey, formerScopes())},
+		"a renamed function":   {wrapping("charge", orderAsKey), wrapping("pay", orderAsKey, formerScopes("charge"))},
+		"a renamed River kind": {workingOnRiver("charge"), workingOnRiver("pay", wasACharge)},
+	})
+	expectNoHarm(t, map[string]deployment{
 		"a renamed route":       {serving("/charges", nil, asAnn), serving("/pay", formerScopes("POST /charges", "ann"), asAnn)},
-		"a renamed River kind":  {workingOnRiver("charge"), workingOnRiver("pay", wasACharge)},
 		"a new principal":       {serving("/pay", nil, idemhttp.WithoutPrincipal()), serving("/pay", formerScopes("POST /pay"), asAnn)},
 		"a new scope":           {executing(teaFingerprint), executing(teaFingerprint, idem.WithScope("acme"), formerScopes())},
 		"WithOuterScope":        {executing(teaFingerprint), nestedInARequest(executing(teaFingerprint, idem.WithOuterScope(), formerScopes()))},

@@ -74,7 +74,7 @@ func TestProceduresFirstPrincipalNeedsAFormerKey(t *testing.T) {
 	expectHarm(t, everyOrderRunsAgain, everyOrderRunsAgain, map[string]deployment{
 		"the principal alone": {old, servingConnect(oldProcedure, nil, annOverConnect)},
 	})
-	expectHarm(t, nil, harm{"charged again": "timed-out"}, map[string]deployment{
+	expectNoHarm(t, map[string]deployment{
 		"WithFormerKey": {old, servingConnect(oldProcedure, hadNoPrincipal, annOverConnect)},
 	})
 }

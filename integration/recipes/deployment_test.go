@@ -88,10 +88,8 @@ func expectNoHarm(t *testing.T, deployments map[string]deployment) {
 // expectMismatches tries deployments that find the earlier records, but compute other fingerprints.
 func expectMismatches(t *testing.T, deployments map[string]deployment) {
 	t.Helper()
-	soon := harm{"ErrMismatch": "paid declined timed-out crashed saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
-	// A call that left neither an outcome nor a step is no longer compared by then.
-	daysLater := harm{"ErrMismatch": "paid declined saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
-	expectHarm(t, soon, daysLater, deployments)
+	rejected := harm{"ErrMismatch": "paid declined timed-out crashed saga-paid " + unfinishedSagas, "never booked": unfinishedSagas}
+	expectHarm(t, rejected, rejected, deployments)
 }
 
 // soonAndDaysLater runs a trial that needs its own program, once with each of the pauses that

@@ -115,7 +115,7 @@ func TestRequestURIAffectsOnlyRoutesWhosePathIsRewritten(t *testing.T) {
 
 	expectNoHarm(t, map[string]deployment{"no prefix": {mountedAt("", withoutRequestURI, nil), mountedAt("", withRequestURI, nil)}})
 	expectHarm(t, everyOrderRunsAgain, everyOrderRunsAgain, map[string]deployment{"a prefix": {old, mountedAt("/shop", withRequestURI, nil)}})
-	expectHarm(t, nil, harm{"charged again": "timed-out"}, map[string]deployment{
+	expectNoHarm(t, map[string]deployment{
 		"WithFormerKey": {old, mountedAt("/shop", withRequestURI, formerScopes("POST /pay", "ann"))},
 	})
 	expectMismatches(t, map[string]deployment{

@@ -102,9 +102,9 @@ func TestToolWithANewKeyOrPrincipalRunsEveryOrderAgain(t *testing.T) {
 	})
 }
 
-func TestToolsFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
+func TestToolsFormerKeyProtectsEveryOrder(t *testing.T) {
 	t.Parallel()
-	expectHarm(t, nil, harm{"charged again": "timed-out"}, map[string]deployment{
+	expectNoHarm(t, map[string]deployment{
 		"a first principal": {servingTool(keyInTheArguments, nil), servingTool(keyInTheArguments, hadNoPrincipal, toolPrincipal("ann"))},
 	})
 }

@@ -91,16 +91,18 @@ func (o *warehouseOutage) serve(t *testing.T, work string, d time.Duration, nest
 	}
 }
 
-func TestNestedWorkRepeatsDailyUnlessItsRetentionOutlastsTheOutage(t *testing.T) {
+func TestNestedWorkRepeatsOnlyIfAChosenRetentionEndsDuringTheOutage(t *testing.T) {
 	t.Parallel()
 	const outageLasts = 10 * 24 * time.Hour
+	short := []idem.OperationOption{idem.WithRetention(day)}
 	long := []idem.OperationOption{idem.WithRetention(3 * outageLasts)}
 
 	for name, tc := range map[string]struct {
 		firstHours, afterward []idem.OperationOption
 		wantCharges           int64
 	}{
-		"default retention":        {nil, nil, 11},
+		"default retention":        {nil, nil, 1},
+		"short retention":          {short, short, 11},
 		"long retention":           {long, long, 1},
 		"raised during the outage": {nil, long, 2},
 	} {

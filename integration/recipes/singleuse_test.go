@@ -31,35 +31,25 @@ func (s *shop) redeemVoucher(account string, first func(context.Context) error, 
 	return p.untilCrash(func() error { return idem.Do(p.ctx, "v1", redeem, opts...) })
 }
 
-func noFirstStep(context.Context) error { return nil }
+func noCheck(context.Context) error { return nil }
 
-func TestSingleUseIDThatBeginsWithAStepStaysWithItsAccount(t *testing.T) {
+func TestSingleUseIDStaysWithItsAccount(t *testing.T) {
 	t.Parallel()
 	for _, f := range []fault{none, lostReply, crash} {
 		t.Run(string(f), func(t *testing.T) {
 			t.Parallel()
 			s := newShop(t)
 			s.bank.next(f)
-			expect(t, "Ann's first call succeeds", s.redeemVoucher("ann", beginStep) == nil, f == none)
+			expect(t, "Ann's first call succeeds", s.redeemVoucher("ann", noCheck) == nil, f == none)
 			for _, pause := range []time.Duration{time.Hour, 3 * day, 400 * day} {
 				s.passAndPurge(pause)
-				expect(t, "Bob is rejected after "+pause.String(), errors.Is(s.redeemVoucher("bob", beginStep), idem.ErrMismatch), true)
+				expect(t, "Bob is rejected after "+pause.String(), errors.Is(s.redeemVoucher("bob", noCheck), idem.ErrMismatch), true)
 			}
-			testenv.Must(t, s.redeemVoucher("ann", beginStep))
+			testenv.Must(t, s.redeemVoucher("ann", noCheck))
 			expect(t, "ledger", s.ledger(), "ann")
 			expect(t, "redemptions", s.bank.charges(), "voucher")
 		})
 	}
-}
-
-func TestSingleUseIDWithoutAStepGoesToAnotherAccountAfterALostReply(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	s.bank.next(lostReply)
-	expect(t, "Ann's call", s.redeemVoucher("ann", noFirstStep), errTimeout)
-	s.passAndPurge(11 * time.Minute)
-	testenv.Must(t, s.redeemVoucher("bob", noFirstStep))
-	expect(t, "ledger", s.ledger(), "bob")
 }
 
 func TestVoucherUnderItsCorrectedKeyIsCheckedAgainstEarlierRedemptions(t *testing.T) {
@@ -67,19 +57,19 @@ func TestVoucherUnderItsCorrectedKeyIsCheckedAgainstEarlierRedemptions(t *testin
 	errRedeemed := errors.New("the voucher was already redeemed")
 	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
 		t.Helper()
-		testenv.Must(t, s.redeemVoucher("ann", noFirstStep, idem.WithScope("ann")))
+		testenv.Must(t, s.redeemVoucher("ann", noCheck, idem.WithScope("ann")))
 		s.passAndPurge(pause)
 
-		checkOwnRows := func(ctx context.Context) error {
+		checkOwnRows := func(context.Context) error {
 			if s.ledger() != "" {
 				return errRedeemed
 			}
-			return beginStep(ctx)
+			return nil
 		}
 		expect(t, "a call that checks", s.redeemVoucher("bob", checkOwnRows), errRedeemed)
 		expect(t, "ledger", s.ledger(), "ann")
 
-		testenv.Must(t, s.redeemVoucher("bob", beginStep))
+		testenv.Must(t, s.redeemVoucher("bob", noCheck))
 		expect(t, "ledger after a call that doesn't check", s.ledger(), "ann, bob")
 	})
 }
