@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 func TestLongWaitForAFullPgxPoolIsReportedBeforeItEnds(t *testing.T) {
@@ -34,8 +35,7 @@ func TestLongWaitForAFullPgxPoolIsReportedBeforeItEnds(t *testing.T) {
 				const warning = "requests are waiting a long time"
 				var log testenv.Log
 				s := newShop(t)
-				op, err := idem.New("payments", open(t, s), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
-				testenv.Must(t, err)
+				op := stores.Operation(t, "payments", open(t, s), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
 				own, err := s.pool.Acquire(t.Context())
 				testenv.Must(t, err)
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"log/slog"
 	"net/url"
 	"strconv"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const farPoolSize = 4
@@ -61,8 +61,7 @@ func fill(t *testing.T, pool *pgxpool.Pool) (release func()) {
 
 func leasedCalls(t *testing.T, store driver.Driver) func(ctx context.Context, key string) error {
 	t.Helper()
-	op, err := idem.New("orders", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", store, idem.AtLeastOnce)
 	return func(ctx context.Context, key string) error {
 		return idem.Do(ctx, key, func(context.Context) error { return nil }, idem.On(op))
 	}
@@ -114,8 +113,7 @@ func TestPoolClosesAlthoughARequestHasNoAnswer(t *testing.T) {
 	t.Parallel()
 	pool, proxy, opts := farPool(t)
 	store := openStore(t, pool, opts...)
-	op, err := idem.New("orders", store, idem.ExactlyOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
-	testenv.Must(t, err)
+	op := stores.Operation(t, "orders", store, idem.ExactlyOnce)
 
 	pool.Reset()
 	var session uint32 // of the only connection

@@ -31,8 +31,6 @@ func (s *shop) redeemVoucher(account string, first func(context.Context) error, 
 	return p.untilCrash(func() error { return idem.Do(p.ctx, "v1", redeem, opts...) })
 }
 
-func noCheck(context.Context) error { return nil }
-
 func TestSingleUseIDStaysWithItsAccount(t *testing.T) {
 	t.Parallel()
 	for _, f := range []fault{none, lostReply, crash} {
