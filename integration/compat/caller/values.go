@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +18,9 @@ import (
 var ofValues = map[string]scenario{
 	"special encodings":   specialEncodings,
 	"step without result": stepWithoutResult,
+
+	"result that lacks a field": resultThatLacksAField,
+	"empty nullable string":     emptyNullableString,
 }
 
 type specialValues struct {
@@ -60,4 +64,45 @@ func stepWithoutResult(ctx context.Context, p *play) string {
 		return err
 	}, idem.On(p.operation(idem.AtLeastOnce, idem.WithMaxResultSize(1000))))
 	return fmt.Sprint("unreadable: ", errors.Is(err, idem.ErrUnreadable), ", unknown: ", errors.Is(err, idem.ErrOutcomeUnknown))
+}
+
+type quote struct {
+	Receipt string
+	cents   int
+}
+
+func resultThatLacksAField(ctx context.Context, p *play) string {
+	got, err := idem.Execute(ctx, p.key, func(ctx context.Context) (quote, error) {
+		return quote{Receipt: value(p.charge(ctx)), cents: 4000}, nil
+	}, idem.On(p.operation(idem.AtLeastOnce)))
+	if errors.Is(err, idem.ErrUnreadable) {
+		return "unreadable"
+	}
+	return fmt.Sprintf("%+v, %v", got, err)
+}
+
+// nullString is like guregu's null.String, whose text methods can't tell "" from null.
+type nullString struct {
+	Text  string
+	Valid bool
+}
+
+func (s nullString) MarshalText() ([]byte, error) { return []byte(s.Text), nil }
+
+func (s *nullString) UnmarshalText(text []byte) error {
+	*s = nullString{Text: string(text), Valid: len(text) > 0}
+	return nil
+}
+
+func (s *nullString) UnmarshalJSON(data []byte) error {
+	s.Valid = string(data) != "null"
+	return json.Unmarshal(data, &s.Text)
+}
+
+func emptyNullableString(ctx context.Context, p *play) string {
+	got, err := idem.Execute(ctx, p.key, func(ctx context.Context) (nullString, error) {
+		value(p.charge(ctx))
+		return nullString{Valid: true}, nil
+	}, idem.On(p.operation(idem.AtLeastOnce)))
+	return fmt.Sprintf("%+v, %v", got, err)
 }
