@@ -111,3 +111,15 @@ func TestRegisteredFormIsNotParsedAsTextIfMarshalBinaryFails(t *testing.T) {
 		func(d *msgpack.Decoder, _ reflect.Value) error { return d.Skip() })
 	wantReadAs(t, "1250", registered{})
 }
+
+func TestBinaryFormIsNeverReadAsAString(t *testing.T) {
+	t.Parallel()
+	for _, old := range []lenientCents{{500}, {0xfffefdfc}} {
+		if got, err := readAs[string](t, old); err == nil {
+			t.Errorf("got %q from %v, want an error", got, old)
+		}
+	}
+	if got, err := readAs[string](t, []byte("żurek")); got != "żurek" || err != nil {
+		t.Errorf("got %q, %v from text that was stored as bytes, want that text", got, err)
+	}
+}

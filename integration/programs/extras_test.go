@@ -53,6 +53,7 @@ func extras(g idem.Guarantee, alias string) map[extra]idem.OperationOption {
 		"tombstone":          idem.WithTombstone(time.Hour),
 		"no error texts":     idem.WithoutErrorText(),
 		"type name":          idem.WithTypeName[string]("run"),
+		"unchecked type":     idem.WithUncheckedType[string](),
 		"fingerprint key":    idem.WithFingerprintKey(secret),
 		"owner":              idem.WithOwner(func(context.Context) string { return alias }),
 		"observer":           idem.WithObserver(idem.Observer{End: func(context.Context, idem.Info, error, time.Duration) {}}),

@@ -119,7 +119,7 @@ func TestOldCodeRejectsOrdersWithANewKeyOrFingerprint(t *testing.T) {
 	}
 }
 
-func TestOldCodeMisreadsAStringThatBecameADecimal(t *testing.T) {
+func TestOldCodeCannotReadAStringThatBecameADecimal(t *testing.T) {
 	t.Parallel()
 	type (
 		original struct{ Amount string }
@@ -130,7 +130,9 @@ func TestOldCodeMisreadsAStringThatBecameADecimal(t *testing.T) {
 	old := returning(func(r original) string { return r.Amount })(p)
 
 	expect(t, "the amount", must(current(p.ctx, "tea")), "9.50")
-	expect(t, "the replay", must(old(p.ctx, "tea")), string(must(decimal.RequireFromString("9.50").MarshalBinary())))
+	if got, err := old(p.ctx, "tea"); !errors.Is(err, idem.ErrUnreadable) {
+		t.Errorf("got the replay %q, %v; want ErrUnreadable", got, err)
+	}
 }
 
 func TestOldCodeLeavesARenamedJobWaiting(t *testing.T) {

@@ -43,6 +43,21 @@ func TestCommitWithoutAResultIsNotShownAsASuccess(t *testing.T) {
 	}
 }
 
+func TestResultThatLacksAFieldIsShownWithANote(t *testing.T) {
+	t.Parallel()
+	type price struct {
+		Currency string
+		cents    int
+	}
+	d, s := memory(t)
+	_, err := idem.Execute(t.Context(), "k", returns(price{"EUR", 4000}), idem.On(stores.Operation(t, "payments", d, idem.AtLeastOnce)))
+	testenv.Must(t, err)
+
+	if o := show(t, s, "k").Outcome; string(o.Result) != `{"Currency":"EUR"}` || !strings.Contains(o.Problem, "price.cents") {
+		t.Errorf("got the result %s and the note %q, want the copy and its missing field", o.Result, o.Problem)
+	}
+}
+
 func TestResultIsShownAsJSON(t *testing.T) {
 	t.Parallel()
 	paid := time.Date(2026, 3, 1, 9, 0, 0, 0, time.FixedZone("CET", 3600))
