@@ -125,7 +125,7 @@ type copiedPayment struct{ ID string }
 
 func TestSDKResultCanBeWrappedOrCopiedOnlyForNewOrders(t *testing.T) {
 	t.Parallel()
-	old := returning(func(p sdkPayment) string { return p.ID })
+	old := returning(func(p sdkPayment) string { return p.ID }, idem.WithUncheckedType[sdkPayment]())
 	wrapped := returning(wrappedPayment.idFromBody)
 	copied := returning(func(p copiedPayment) string { return p.ID })
 
@@ -153,7 +153,7 @@ func TestWaitingJobNeedsAHandlerWithItsOldInputType(t *testing.T) {
 	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
 		t.Helper()
 		p := s.start()
-		old := p.op("jobs", idem.AtLeastOnce)
+		old := p.op("jobs", idem.AtLeastOnce, idem.WithUncheckedType[sdkPayment]())
 		enqueue := startReceiptJob(p, old, func(p sdkPayment) string { return p.ID })
 		s.bank.next(lostRequest)
 		testenv.Must(t, enqueue(p.ctx, sdkPayment{ID: "p1"}))
