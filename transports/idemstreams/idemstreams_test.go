@@ -132,6 +132,37 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	testenv.Must(t, c.Run(ctx, handle))
 }
 
+func TestDeadLetterSurvivesAFailureToMoveIt(t *testing.T) {
+	t.Parallel()
+	c := open(t)
+	send(t, c, "order-7")
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtMostOnce)
+	runs := 0
+	handle, err := idemqueue.Handler(op, "charge", idemstreams.Field("key"), func(context.Context, idemstreams.Entry) error {
+		runs++
+		return context.DeadlineExceeded
+	})
+	testenv.Must(t, err)
+	handleOne := func() error {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		return c.Run(ctx, func(ctx context.Context, e idemstreams.Entry) idemqueue.Decision {
+			defer stop()
+			return handle(ctx, e)
+		})
+	}
+
+	testenv.Must(t, c.Client.Do(t.Context(), c.Client.B().Set().Key(c.Dead).Value("not a stream").Build()).Error())
+	testenv.Must(t, handleOne())
+	testenv.Must(t, c.Client.Do(t.Context(), c.Client.B().Del().Key(c.Dead).Build()).Error())
+	testenv.Must(t, handleOne())
+
+	dead, err := c.Client.Do(t.Context(), c.Client.B().Xlen().Key(c.Dead).Build()).AsInt64()
+	if testenv.Must(t, err); runs != 1 || dead != 1 {
+		t.Errorf("got %d runs and %d dead letters, want 1 of each", runs, dead)
+	}
+}
+
 func TestFailureOfTheServerEndsTheConsumer(t *testing.T) {
 	t.Parallel()
 	c := open(t)
