@@ -54,7 +54,8 @@ func (m *deferredAckMessage) send(d idemqueue.Decision) error {
 }
 
 func (m *deferredAckMessage) nacked() bool        { return m.nakDelay.Load() != nil }
-func (m *deferredAckMessage) rejected(error) bool { return m.termReason.Load() != nil }
+func (m *deferredAckMessage) terminated() bool    { return m.termReason.Load() != nil }
+func (m *deferredAckMessage) rejected(error) bool { return m.terminated() }
 
 // describe identifies the message for logs, by its stream and sequence number, or else by its
 // subject.

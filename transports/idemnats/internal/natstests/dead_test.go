@@ -144,6 +144,8 @@ func TestDeadLetterSurvivesAShutdownWhileItCannotBeStored(t *testing.T) {
 		"decline":         {idem.AtLeastOnce, func(jetstream.Msg) error { return idem.Permanent(errDeclined) }},
 		"unknown outcome": {idem.AtMostOnce, func(jetstream.Msg) error { return context.DeadlineExceeded }},
 		"own Term":        {idem.AtLeastOnce, func(m jetstream.Msg) error { return errors.Join(errDeclined, m.TermWithReason("declined")) }},
+		"only Term":       {idem.AtLeastOnce, jetstream.Msg.Term},
+		"only Term, once": {idem.AtMostOnce, jetstream.Msg.Term},
 	} {
 		for _, function := range []string{"Run", "Handle"} {
 			t.Run(name+"/"+function, func(t *testing.T) {
@@ -167,6 +169,33 @@ func TestDeadLetterSurvivesAShutdownWhileItCannotBeStored(t *testing.T) {
 					t.Errorf("the next consumer stored %d copies and left %d, want 1 and 0", stored, left)
 				}
 			})
+		}
+	}
+}
+
+func TestHandlersOwnTermIsAPermanentFailure(t *testing.T) {
+	t.Parallel()
+	for policy, wantRuns := range map[idem.FailurePolicy]int{idem.PolicyRelease: 2, idem.PolicyCache: 1} {
+		order := newOneOrder(t, jetstream.LimitsPolicy, 0)
+		op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+		runs, stored := 0, 0
+		handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(_ context.Context, m jetstream.Msg) error {
+			runs++
+			return m.Term()
+		}, idem.WithFailurePolicy(policy))
+		testenv.Must(t, err)
+
+		// A second consumer receives the order again, as the first would if an operator requeued it.
+		second, err := order.stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "requeued"})
+		testenv.Must(t, err)
+		for _, consumer := range []jetstream.Consumer{order.consumer, second} {
+			testenv.Must(t, consumers["Handle"](t.Context(), consumer, handle, func(context.Context, jetstream.Msg, error) error {
+				stored++
+				return nil
+			}))
+		}
+		if runs != wantRuns || stored != 2 {
+			t.Errorf("%v: got %d runs and %d dead letters, want %d and 2", policy, runs, stored, wantRuns)
 		}
 	}
 }
