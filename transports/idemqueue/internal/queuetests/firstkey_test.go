@@ -2,6 +2,10 @@ package queuetests_test
 
 import (
 	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"testing"
@@ -12,6 +16,11 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
+type postgresError string
+
+func (e postgresError) Error() string    { return "SQLSTATE " + string(e) }
+func (e postgresError) SQLState() string { return string(e) }
+
 func TestFirstKeyFallsBackOnlyIfItsLookupHadNoOutage(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -21,6 +30,12 @@ func TestFirstKeyFallsBackOnlyIfItsLookupHadNoOutage(t *testing.T) {
 	}{
 		"timeout":           {context.DeadlineExceeded, idemqueue.Retry, 0},
 		"network failure":   {&net.OpError{Op: "dial", Err: io.EOF}, idemqueue.Retry, 0},
+		"full pool":         {fmt.Errorf("look up: %w", errors.New("redis: connection pool timeout")), idemqueue.Retry, 0},
+		"lost connection":   {driver.ErrBadConn, idemqueue.Retry, 0},
+		"full server":       {postgresError("53300"), idemqueue.Retry, 0},
+		"restarting server": {postgresError("57P03"), idemqueue.Retry, 0},
+		"malformed ID":      {postgresError("22P02"), idemqueue.Ack, 1},
+		"missing row":       {sql.ErrNoRows, idemqueue.Ack, 1},
 		"truncated message": {io.ErrUnexpectedEOF, idemqueue.Ack, 1},
 		"permanent timeout": {idem.Permanent(context.DeadlineExceeded), idemqueue.Ack, 1},
 	} {
