@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
@@ -59,10 +58,9 @@ func ofHashedErrors() map[string]scenario {
 			if p.first {
 				value(p.charge(ctx))
 			}
-			return strings.Join([]string{
-				p.fallBackOn(ctx, sentinel, "in fmt.Errorf", fmt.Errorf("pay: %w", sentinel)),
-				p.fallBackOn(ctx, sentinel, "in idem.Error", &idem.Error{Reason: sentinel, Key: "nested"}),
-			}, "; ")
+			wrapped := p.fallBackOn(ctx, sentinel, "in fmt.Errorf", fmt.Errorf("pay: %w", sentinel))
+			nested := p.fallBackOn(ctx, sentinel, "in idem.Error", &idem.Error{Reason: sentinel, Key: "nested"})
+			return wrapped + "; " + nested
 		}
 	}
 	return all
