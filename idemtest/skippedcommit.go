@@ -43,17 +43,14 @@ func (p *Process) noteCompletion(params driver.CompleteParams) {
 }
 
 // claimsSinceGrantOf returns the process's last granted claim of key, and its later claims.
-func (p *Process) claimsSinceGrantOf(key driver.Key) (claims []seenClaim) {
-	for _, c := range p.world.claims {
-		switch {
-		case c.process != p:
-		case c.granted && c.Key == key:
-			claims = []seenClaim{c}
-		case claims != nil:
-			claims = append(claims, c)
+func (p *Process) claimsSinceGrantOf(key driver.Key) []seenClaim {
+	own := slices.DeleteFunc(slices.Clone(p.world.claims), func(c seenClaim) bool { return c.process != p })
+	for i, c := range slices.Backward(own) {
+		if c.granted && c.Key == key {
+			return own[i:]
 		}
 	}
-	return claims
+	return nil
 }
 
 // isReachedBy reports whether c claims the step, or finds that a step around it already finished.

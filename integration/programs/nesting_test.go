@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -33,7 +34,7 @@ func TestNestingPrograms(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		root := newNode(random, "request", nesting{})
 		policy := []idem.FailurePolicy{idem.PolicyRelease, idem.PolicyCache}[random.IntN(2)]
-		playNesting(t, places, fmt.Sprint(seed), root, policy)
+		playNesting(t, places, strconv.FormatUint(seed, 10), root, policy)
 		if t.Failed() {
 			t.Fatalf("seed %d, with the policy %v under ExactlyOnce:\n%s", seed, policy, root)
 		}

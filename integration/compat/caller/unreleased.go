@@ -51,6 +51,7 @@ func stoppedSaga(settle func(context.Context, *idem.Operation, *play) error) sce
 		shown := showPayout(ctx, p)
 		id, err := payOut(ctx, event{p.key, 500})
 		return fmt.Sprintf("%s was settled after %q; %s, refused: %v",
-			shown.SettledStep.Name, shown.LastError.Failure, describe(id, err), errors.Is(err, errRefused))
+			shown.SettledStep.Name, shown.LastError.Failure,
+			describe(id, err), errors.Is(err, errRefused))
 	}
 }
