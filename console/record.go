@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/steps"
 )
 
 // lookupTimeout is how long a record's page waits for a search through other records, which on
@@ -49,6 +50,9 @@ func (d recordData) StepToSettle() string {
 	return ""
 }
 
+// AsksForStepName reports whether the user has to type the step's name, which the store lacks.
+func (d recordData) AsksForStepName() bool { return d.StepToSettle() == steps.ShortenedName }
+
 func (h *handler) record(r *http.Request) (response, error) {
 	return h.showRecord(r, changeForm{}, nil)
 }
@@ -80,7 +84,8 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 }
 
 func (h *handler) findInterruptedSteps(ctx context.Context, page *recordData, isRequested bool) (err error) {
-	if !page.Record.Status.Open() || !isRequested && !page.Record.HasProgress() {
+	maybeSaga := page.Record.HasProgress() || page.Record.Input != nil
+	if !page.Record.Status.Open() || !isRequested && !maybeSaga {
 		return nil
 	}
 	if !isRequested {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -90,5 +91,13 @@ func TestResultThatIsUnlikeTheOthersNeedsNoCheck(t *testing.T) {
 	wantChange(t, address, exitDone, "Outcome recorded", "resolve", stoppedKey, "--succeeded", `{"ID":"tr_7"}`, "--no-check")
 	if shown := parse[recordJSON](t, command(t, "show", stoppedKey, "--json", "--store", address)); !shown.ByOperator {
 		t.Errorf("got %+v, want it to show that an operator settled it", shown)
+	}
+}
+
+func TestShowNeverSaysToContinueWithoutLookingForALaterStep(t *testing.T) {
+	t.Parallel()
+	status := explainStatus(&admin.Record{Status: admin.Unknown, SettledStep: &admin.SettledStep{Name: "pay"}})
+	if !strings.Contains(status, "--interrupted") {
+		t.Errorf("got %q, although a second payment may have been interrupted since the first was recorded", status)
 	}
 }

@@ -262,3 +262,56 @@ func TestLastErrorOfACallThatItsClientFinishedExpiresWithinTwoDays(t *testing.T)
 		}
 	})
 }
+
+func TestOptionalFieldDoesNotMakeUpForAMissingOne(t *testing.T) {
+	t.Parallel()
+	type receipt struct {
+		ID  string `json:"id"`
+		Fee int    `json:"feeCents,omitempty"`
+	}
+	for result, isUsable := range map[string]bool{
+		`{"feeCents":0}`: false, `{"Fee":0}`: false, `{"feeCents":7}`: false,
+		`{"id":"tr_1"}`: true, `{"id":"tr_1","feeCents":0}`: true, `{"ID":"tr_1","Fee":0}`: true, `{"ID":"tr_1","Fee":7}`: true,
+	} {
+		s := stalled(t, stores.Memory(t), func(ctx context.Context, s *service) (transfer, error) {
+			sent, err := idem.Step(ctx, "pay", func(context.Context) (*receipt, error) { return nil, s.note("pay") })
+			if err != nil {
+				return transfer{}, err
+			}
+			return transfer{}, s.step(ctx, "book "+sent.ID)
+		})
+		found, err := admin.FoundStepSuccess("pay", []byte(result))
+		testenv.Must(t, err)
+		operator := admin.New(s.store, func(context.Context, admin.Change) {})
+		testenv.Must(t, operator.ResolveStep(t.Context(), s.record(), found, admin.Reason{Who: "bo", Why: "asked the bank"}))
+		if err := s.proceed(); (err == nil) != isUsable {
+			t.Errorf("%s: the call returned %v after the effects %q", result, err, s.effects)
+		}
+	}
+}
+
+func TestOperatorDeletesTheLastErrorOfACallWithALongScope(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	op := stores.Operation(t, "payouts", store, idem.AtLeastOnce)
+	payOut, err := idem.Wrap(op, "pay out", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
+		return 0, errors.Join(testenv.ErrorOf(idem.Step(ctx, "reserve", func(context.Context) (bool, error) { return true, nil })), errTimeout)
+	}, idem.Resumable(), idem.WithScope(strings.Repeat("x", 250)))
+	testenv.Must(t, err)
+	wantError(t, testenv.ErrorOf(payOut(t.Context(), "p7")), errTimeout, "")
+
+	operator, why := admin.New(store, func(context.Context, admin.Change) {}), admin.Reason{Who: "bo", Why: "erasure"}
+	listed, err := operator.List(t.Context(), admin.ListParams{Key: "p7"})
+	testenv.Must(t, err)
+	testenv.Must(t, operator.Resolve(t.Context(), listed.Records[0], admin.FoundNotRun(), why))
+	testenv.Must(t, op.ResumeOnce(t.Context()))
+	r, err := operator.Show(t.Context(), listed.Records[0].Stored)
+	if err != nil || r.LastError == nil {
+		t.Fatalf("got %+v, %v, want a record with a last error", r, err)
+	}
+
+	testenv.Must(t, operator.Forget(t.Context(), r, why))
+	if left, err := engine.Inspect(t.Context(), store, engine.LastFailureKey(r.Stored)); err != nil || len(left.Record.Outcome) > 0 {
+		t.Errorf("got %+v, %v, want no last error in the store", left, err)
+	}
+}

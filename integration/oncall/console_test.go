@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
@@ -201,4 +203,83 @@ func TestConsoleComparesAResultWithTheFunctionsOthers(t *testing.T) {
 		record.submit("action", "succeeded", "result", `{"id":"tr_1","cents":500}`).want(http.StatusOK, "A recent result")
 		record.submit("action", "succeeded", "result", `{"ID":"tr_1"}`, "override", "yes").submit().want(http.StatusOK, "Result recorded", "By an operator")
 	})
+}
+
+// crashedPage returns the page of a payout whose process was killed at the bank.
+func crashedPage(t *testing.T, run saga) page {
+	t.Helper()
+	s := start(t, stores.Memory(t), run)
+	wantError(t, s.call(), errTimeout, "")
+	crash(t, s.store, s.record().Stored)
+	s.giveUp()
+	return openConsole(t, s.store).find("p7").want(http.StatusOK, `<h2 id="input">`)
+}
+
+func TestConsoleAsksWhatHappenedToAResumableCallWithoutSteps(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		record := crashedPage(t, func(_ context.Context, s *service) (transfer, error) { return transfer{}, s.note("pay") })
+		if strings.Contains(record.body, "Continue the call") {
+			t.Error("the page offers to continue a function that would start over and pay again")
+		}
+		record.want(http.StatusOK, "Find out whether the function took effect").
+			submit("action", "not-run").want(http.StatusOK, "If it already took effect, the effect happens twice")
+	})
+}
+
+func TestConsoleOffersToContinueASagaThatCrashedInItsFirstStep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		crashedPage(t, func(ctx context.Context, s *service) (transfer, error) { return s.pay(ctx, "pay") }).
+			want(http.StatusOK, "<li><bdi>pay</bdi></li>", "Continue the call")
+	})
+}
+
+func TestConsoleWarnsOfAnExpiredStepAfterOneThatWasSettled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		s := stalled(t, store, func(ctx context.Context, s *service) (transfer, error) {
+			if _, err := s.pay(ctx, "pay"); err != nil {
+				return transfer{}, err
+			}
+			return s.pay(ctx, "pay the fee")
+		})
+		testenv.Must(t, s.resolve(idem.Succeeded(paid), atPay))
+		wantError(t, s.proceed(), errTimeout, "")
+		s.giveUp()
+
+		time.Sleep(3 * 24 * time.Hour)
+		openConsole(t, store).find("p7").want(http.StatusOK, "record expires", "whether the next step took effect")
+	})
+}
+
+func TestConsoleSettlesAStepWhoseNameWasCutFromALongKey(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	s, long := start(t, store, reservePayAndBook), payout{"ann", strings.Repeat("7", 235), 500}
+	wantError(t, testenv.ErrorOf(s.payOut(t.Context(), long)), errTimeout, "")
+
+	record := openConsole(t, store).find(long.key()).want(http.StatusOK, `<input name="step"`)
+	record.submit("action", "step-succeeded", "step", "pay", "result", `{"ID":"tr_1","Cents":500}`).submit().want(http.StatusOK, "Step recorded")
+	testenv.Must(t, testenv.ErrorOf(s.payOut(t.Context(), long)))
+	s.wantEffects("reserve", "pay", "book tr_1")
+}
+
+func TestConsoleWithoutResultsNeverQuotesAnotherCustomersMapKeys(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	op := stores.Operation(t, "payroll", store, idem.AtMostOnce)
+	for key, err := range map[string]error{"june": nil, "july": errTimeout} {
+		_, _ = idem.Execute(t.Context(), key, func(context.Context) (map[string]int, error) {
+			return map[string]int{"bob@example.com": 900}, err
+		}, idem.On(op))
+	}
+	pages, err := console.New(store, console.WithActions(func(*http.Request) (string, error) { return "bo", nil }))
+	testenv.Must(t, err)
+
+	refusal := page{t: t, console: pages}.find("july").submit("action", "succeeded", "result", "{}")
+	if refusal.want(http.StatusUnprocessableEntity, "unlike the recent ones", "record it anyway"); strings.Contains(refusal.body, "bob@") {
+		t.Error("the refusal reveals a part of another call's result")
+	}
 }

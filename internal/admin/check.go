@@ -24,6 +24,13 @@ type doubtfulError string
 func (e doubtfulError) Error() string      { return string(e) }
 func (doubtfulError) Is(target error) bool { return target == ErrDoubtful }
 
+// ErrUnlike is a kind of [ErrDoubtful]. The error that wraps it may quote the keys of a map in
+// another call's result, so show only ErrUnlike to someone who may not see results.
+const ErrUnlike = doubtfulError("the result is unlike the recent ones, and callers may receive an error or zero values")
+
+const errEmptyResult = doubtfulError("callers would receive an empty result, such as a payment without an ID; enter the real result, " +
+	"or null if the function returns none")
+
 const noResultTypeName = "struct{}"
 
 // Check keeps an operator from entering a result that callers can't use, and returns the samples
@@ -45,7 +52,7 @@ func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error
 	case err != nil:
 	case samples.IsRequest(r):
 		err = checkIsResponse(f.result)
-	case f.isResponse && (len(samples.results) > 0 || len(r.Scopes) == 0 && !isShortened(r.Stored.Scope)):
+	case f.isResponse && (len(samples.results) > 0 || !r.hasScopes()):
 		err = errNotARequest
 	case f.isResponse:
 		err = doubtfulError("neither the key's scope nor any other record shows that it belongs to an HTTP request, " +
@@ -64,8 +71,7 @@ var errNotARequest = fmt.Errorf("%w because the key doesn't belong to an HTTP re
 // IsRequest reports whether r appears to belong to an HTTP request, judging by the samples, or else
 // by its scope's name.
 func (s Samples) IsRequest(r *Record) bool {
-	hasScopes := len(r.Scopes) > 0 || isShortened(r.Stored.Scope)
-	return hasScopes && s.hasType(httpResponseTypeName) || len(s.results) == 0 && r.IsRoute()
+	return r.hasScopes() && s.hasType(httpResponseTypeName) || len(s.results) == 0 && r.IsRoute()
 }
 
 // IsRequest is like [Samples.IsRequest], but also takes the samples.
@@ -94,7 +100,12 @@ func (s Samples) checkShape(result []byte) error {
 	switch {
 	case isNull(result) && (!hasResults || s.hasType(noResultTypeName)), len(s.results) > 0 && !hasResults:
 		return nil
-	case s.hasType(rpcResponseTypeName), s.hasType(mcpResultTypeName): // an empty message is a valid one
+	case s.hasType(rpcResponseTypeName) && outcome.IsEmptyJSON(result):
+		return doubtfulError("callers would receive an error or an empty message; enter the response as protojson would, " +
+			"which is {} only for an empty one")
+	case s.hasType(mcpResultTypeName) && outcome.IsEmptyJSON(result) && !isNull(result): // a tool may have no output
+		return errEmptyResult
+	case s.hasType(rpcResponseTypeName), s.hasType(mcpResultTypeName):
 		return nil
 	}
 
@@ -108,11 +119,9 @@ func (s Samples) checkShape(result []byte) error {
 	}
 	switch {
 	case difference != "":
-		return doubtfulError("the result is unlike the recent ones, because " + difference +
-			", so callers may receive an error or zero values")
+		return fmt.Errorf("%w, because %s", ErrUnlike, difference)
 	case outcome.IsEmptyJSON(result):
-		return doubtfulError("callers would receive an empty result, such as a payment without an ID; enter the real result, " +
-			"or null if the function returns none")
+		return errEmptyResult
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 )
 
 // shapeDifference describes how an operator's JSON differs from a sample in its kinds and field
-// names, or returns "" if it doesn't. It never quotes the sample's values, which are another
-// customer's data.
+// names, or returns "" if it doesn't. It quotes none of the sample's values, but its field names
+// can be another customer's data too; see [ErrUnlike].
 func shapeDifference(entered, sample []byte) string {
 	var got, want any
 	if json.Unmarshal(entered, &got) != nil || json.Unmarshal(sample, &want) != nil {

@@ -12,7 +12,9 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/aead"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/outcome/envelope"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -119,4 +121,22 @@ func TestResponseNeedsASignThatTheKeyIsARequests(t *testing.T) {
 	if err := unknownAmong(t, []string{"ch_1"})(response); !errors.Is(err, admin.ErrWrongKind) {
 		t.Errorf("beside a function's results, got %v, want a refusal", err)
 	}
+}
+
+func TestEmptyResultOfAnRPCOrAToolNeedsAnOverride(t *testing.T) {
+	t.Parallel()
+	// An MCP tool's results are stored as bytes, and it may have no output.
+	wantVerdicts(t, unknownAmong(t, [][]byte{[]byte("paid")}), map[string]string{`{"id":"ch_7"}`: "", `null`: "", `{}`: "empty result"})
+
+	d, s := memory(t)
+	paid := claim(t, d, "paid", driver.ClaimParams{Lease: time.Hour, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce})
+	const responseType = "github.com/idem-go/idem/transports/internal/rpc.Response"
+	stored := envelope.Close(append(envelope.AppendHeader(nil, envelope.Value, "json", responseType, ""), `{"Type":"bank.Receipt"}`...))
+	testenv.Must(t, testenv.ErrorOf(d.Complete(t.Context(), driver.CompleteParams{
+		Key: paid.Key, Token: paid.Token, To: driver.StateCompleted, Outcome: stored, Retention: time.Hour, Format: paid.Format,
+	})))
+	r, err := s.Show(t.Context(), claim(t, d, "unpaid", paid).Key)
+	testenv.Must(t, err)
+	wantVerdicts(t, func(f admin.Finding) error { return testenv.ErrorOf(s.Check(t.Context(), &r, f)) },
+		map[string]string{`{"id":"ch_7"}`: "", `null`: "protojson", `{}`: "protojson"})
 }
