@@ -78,3 +78,23 @@ func TestGoroutinesThatFirstWaitAtTheSameTimeShareAChannel(t *testing.T) {
 		}
 	})
 }
+
+// routerContext follows its request's current context, as gin's does with ContextWithFallback.
+type routerContext struct{ context.Context }
+
+func TestErrDoesNotWaitForAContextThatTheParentSwitchedToLater(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		router := &routerContext{t.Context()}
+		c := &lazyctx.Context{Parent: router}
+		defer c.Cancel(nil)
+		c.Done()
+
+		limited, cancel := context.WithCancel(router.Context)
+		router.Context = limited
+		cancel()
+		if err := c.Err(); err != nil {
+			t.Errorf("got %v, although the request is still running", err)
+		}
+	})
+}
