@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/steps"
+	"github.com/idem-go/idem/internal/steprecord"
 )
 
 // lookupTimeout is how long a record's page waits for a search through other records, which on
@@ -51,7 +51,7 @@ func (d recordData) StepToSettle() string {
 }
 
 // AsksForStepName reports whether the user has to type the step's name, which the store lacks.
-func (d recordData) AsksForStepName() bool { return d.StepToSettle() == steps.ShortenedName }
+func (d recordData) AsksForStepName() bool { return d.StepToSettle() == steprecord.ShortenedName }
 
 func (h *handler) record(r *http.Request) (response, error) {
 	return h.showRecord(r, changeForm{}, nil)

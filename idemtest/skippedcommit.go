@@ -7,7 +7,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/owner"
-	"github.com/idem-go/idem/internal/steps"
+	"github.com/idem-go/idem/internal/steprecord"
 )
 
 // This file finds a StepOn that one run committed and that the run which ended the call never
@@ -36,7 +36,7 @@ func (p *Process) noteCompletion(params driver.CompleteParams) {
 					w.committedSteps[i].skipped = !slices.ContainsFunc(claims, s.isReachedBy)
 				}
 			}
-		case owner.IsTxStep(claims[0].Owner) && !steps.IsListedAsFailed(params.Step.Name):
+		case owner.IsTxStep(claims[0].Owner) && !steprecord.IsListedAsFailed(params.Step.Name):
 			w.committedSteps = append(w.committedSteps, committedStep{key: params.Key, call: params.Step.Key})
 		}
 	})

@@ -159,6 +159,7 @@ func (p *payment) playRound(ctx context.Context, s *service, first bool) {
 	case n < 7:
 		p.callAndLeave(ctx, s, 1+p.random.IntN(2))
 	case n < 9:
+		p.settleSteps(ctx, s)
 		p.resolveAsNotRun(ctx, s)
 	default:
 		p.correct(ctx, s)
@@ -205,6 +206,16 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	}
 	if p.corrected && err == nil && got != correctedResult {
 		p.breaks("a caller did not get the corrected result")
+	}
+}
+
+// settleSteps tries to record an outcome for each step. These runs stop only between steps, so each
+// one either finished or never began.
+func (p *payment) settleSteps(ctx context.Context, s *service) {
+	for _, name := range stepNames {
+		if err := s.Resolve(ctx, p.id, idem.Succeeded(correctedResult), payScope, idem.AtStep(name)); err == nil {
+			p.breaks("an operator settled a step that wasn't interrupted")
+		}
 	}
 }
 

@@ -1,4 +1,4 @@
-package steps
+package steprecord
 
 import (
 	"context"
@@ -38,11 +38,11 @@ type Settlement struct {
 }
 
 // RecordKey returns the key of the step's record.
-func (s *Settlement) RecordKey() driver.Key { return RecordKeyOf(&s.Call, s.Name) }
+func (s *Settlement) RecordKey() driver.Key { return KeyOf(&s.Call, s.Name) }
 
-// RecordKeyOf returns the key of the record of the call's outermost step with this name.
-func RecordKeyOf(call *driver.Record, name string) driver.Key {
-	return recordKey(call.Key, call.Generation, identity.JoinParts(name))
+// KeyOf returns the key of the record of the call's outermost step with this name.
+func KeyOf(call *driver.Record, name string) driver.Key {
+	return Key(call.Key, call.Generation, identity.JoinParts(name))
 }
 
 // HasName reports whether a key in a scope of steps belongs to an outermost step with this name.
@@ -101,8 +101,8 @@ func (s *Settlement) check(step *driver.Record, others []string, finished []driv
 	later := slices.Clone(others)
 	for _, f := range finished {
 		switch {
-		case f.Name == listedName(s.Name, s.IsFailure):
-		case f.Name == listedName(s.Name, !s.IsFailure):
+		case f.Name == ListedName(s.Name, s.IsFailure):
+		case f.Name == ListedName(s.Name, !s.IsFailure):
 			switchesKind = true
 		case f.CompletedAt.After(time.UnixMicro(step.Generation)):
 			later = append(later, f.Name)
@@ -118,7 +118,7 @@ func (s *Settlement) check(step *driver.Record, others []string, finished []driv
 	case step.Attempt == 0:
 		return misuse("step %q is misspelled, had no effect, or its record expired; the interrupted steps are %q", s.Name, others)
 	// A released record has no owner, but its life tells.
-	case !isCompleted && (owner.IsTxStep(step.Owner) || step.LifeLeft > interruptedTxRetention/2):
+	case !isCompleted && (owner.IsTxStep(step.Owner) || step.LifeLeft > InterruptedTxRetention/2):
 		return misuse("step %q is a StepOn, which finds its own commit; record the whole call as not run", s.Name)
 	case isCompleted && !owner.IsSettledStep(step.Owner):
 		return misuse("step %q already finished, and only an operator's outcome can be replaced", s.Name)
@@ -168,7 +168,7 @@ func (s *Settlement) write(ctx context.Context, d driver.Driver, step *driver.Re
 	}
 	_, err = engine.Once(ctx, d.Complete, driver.CompleteParams{
 		Key: step.Key, Token: claim.Token, To: driver.StateCompleted, Outcome: s.Outcome, Retention: engine.StepLife,
-		Step:   &driver.StepOf{Key: s.Call.Key, Generation: s.Call.Generation, Name: listedName(s.Name, s.IsFailure)},
+		Step:   &driver.StepOf{Key: s.Call.Key, Generation: s.Call.Generation, Name: ListedName(s.Name, s.IsFailure)},
 		Format: engine.RecordFormat,
 	})
 	return err
@@ -183,7 +183,7 @@ func Interrupted(ctx context.Context, d driver.Driver, call *driver.Record, exce
 		return nil, fmt.Errorf("the driver cannot list records: %w", errors.ErrUnsupported)
 	}
 	prefix := identity.JoinParts(call.Key.ID, strconv.FormatInt(call.Generation, 10))
-	p := driver.ListParams{Scope: recordKey(call.Key, 0, "").Scope, SkipCompleted: true, MaxOutcome: 1, Limit: listPageSize}
+	p := driver.ListParams{Scope: Key(call.Key, 0, "").Scope, SkipCompleted: true, MaxOutcome: 1, Limit: listPageSize}
 	for {
 		page, err := lister.List(ctx, p)
 		if err != nil {
@@ -209,7 +209,7 @@ const ShortenedName = "(a step whose name was shortened)"
 // prefix. A shortened ID has lost its end, so it counts as the call's if the rest matches.
 func nameIn(id, prefix string) string {
 	if parts, ok := identity.SplitParts(id); ok && len(parts) == 3 && strings.HasPrefix(id, prefix) {
-		return Path{Names: parts[2]}.displayName()
+		return DisplayName(parts[2])
 	}
 	kept := strings.TrimRight(id[:max(strings.LastIndexByte(id, '~'), 0)], "~")
 	if len(id) == driver.MaxKeyPart && (strings.HasPrefix(kept, prefix) || strings.HasPrefix(prefix, kept)) {
