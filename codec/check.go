@@ -85,7 +85,7 @@ func (w *walk) value(t reflect.Type, address bool) error {
 		return refuse(t, "return its real and imaginary parts instead")
 	case reflect.Interface:
 		if t.NumMethod() > 0 { // the codec could not make a value of the original type
-			return refuse(t, "return a concrete type")
+			return refuse(t, "use a concrete type, or if this is a protobuf message's oneof, the codec from codec/protobuf")
 		}
 		w.dynamic = true
 	case reflect.Pointer:

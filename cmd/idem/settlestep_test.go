@@ -49,8 +49,10 @@ var stoppedKey = idem.JoinKey("ann", "p7")
 func TestCommandFindsAndSettlesTheStepAtWhichASagaStopped(t *testing.T) {
 	t.Parallel()
 	address, retry := stoppedPayout(t)
-	if r := command(t, "show", "p7", "--store", address); r.status != exitNotFound || !strings.Contains(r.stderr, stoppedKey) {
-		t.Errorf("got %+v, want only a suggestion of the whole key", r)
+	for _, typed := range []string{"p7", strings.TrimSuffix(stoppedKey, ",")} {
+		if r := command(t, "show", typed, "--store", address); r.status != exitNotFound || !strings.Contains(r.stderr, stoppedKey) {
+			t.Errorf("got %+v, want only a suggestion of the whole key", r)
+		}
 	}
 	if r := command(t, "show", stoppedKey, "--interrupted", "--store", address); r.stdout != "pay\n" {
 		t.Errorf("got %+v, want the interrupted step", r)
@@ -74,6 +76,7 @@ func TestCommandFindsAndSettlesTheStepAtWhichASagaStopped(t *testing.T) {
 func TestStepsFailureNeedsTheNameOfItsError(t *testing.T) {
 	t.Parallel()
 	address, retry := stoppedPayout(t)
+	wantChange(t, address, exitFailed, "--error requires --step", "resolve", stoppedKey, "--failed", "closed", "--error", "declined")
 	wantChange(t, address, exitFailed, "together", "resolve", stoppedKey, "--step", "pay", "--failed", "closed")
 	wantChange(t, address, exitDone, "Step recorded", "resolve", stoppedKey, "--step", "pay", "--failed", "closed", "--error", "declined")
 	if _, err := retry(); !errors.Is(err, errBankDeclined) {

@@ -115,10 +115,15 @@ func TestConsoleFindsShowsAndContinuesASagaByItsClientsKey(t *testing.T) {
 			t.Error("the page asks whether a saga ran, instead of offering to continue it")
 		}
 
+		record.submit("action", "not-run").want(http.StatusOK, `so they run again: ["pay"]`)
 		record.submit("action", "step-succeeded", "result", "{}").want(http.StatusUnprocessableEntity, "empty result")
 		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_0","Cents":500}`).submit().want(http.StatusOK, "Step recorded", "tr_0")
 		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_1","Cents":500}`).want(http.StatusOK, "replaces the step").submit()
-		record.submit("action", "not-run", "replace", "").want(http.StatusOK, "continues after its finished steps").submit().want(http.StatusOK, "The call continues")
+		confirmation := record.submit("action", "not-run", "replace", "").want(http.StatusOK, "continues after its finished steps")
+		if strings.Contains(confirmation.body, "so they run again") || strings.Contains(record.body, "Last error") {
+			t.Error("the pages still warn about a step that has an outcome, or show its old error")
+		}
+		confirmation.submit().want(http.StatusOK, "The call continues")
 		testenv.Must(t, s.ResumeOnce(t.Context()))
 		s.wantEffects("reserve", "pay", "pay", "book tr_1")
 	})

@@ -124,7 +124,8 @@ func (s *Settlement) check(step *driver.Record, others []string, finished []driv
 		return misuse("step %q already finished, and only an operator's outcome can be replaced", s.Name)
 	// Replacing frees the step for a moment, so the call must be unable to run.
 	case isCompleted && !isRepeat && (!s.Replace || s.Call.State != driver.StateUncertain):
-		return misuse("step %q already has another outcome, which you can correct while the call's outcome is unknown", s.Name)
+		return misuse("step %q already has another outcome, which you can replace (with --replace or Correct) "+
+			"while the call's outcome is unknown", s.Name)
 	// A nested call or a job may have refunded, which leaves no step.
 	case isCompleted && !isRepeat && switchesKind && s.Call.ClaimedAt.After(step.CompletedAt):
 		return misuse("the call may have acted on the outcome of step %q; finish the request manually", s.Name)
