@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/anishathalye/porcupine v1.0.0
-	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
+	github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
 	github.com/jackc/pgx/v5 v5.9.2
 	pgregory.net/rapid v1.1.0
 )

@@ -4,9 +4,9 @@ go 1.26.0
 
 require (
 	github.com/gin-gonic/gin v1.12.0
-	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
-	github.com/idem-go/idem/drivers/pgx v0.0.0-20270104200850-876fa13124f9
-	github.com/idem-go/idem/transports/idemgin v0.0.0-20270104200850-876fa13124f9
+	github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
+	github.com/idem-go/idem/drivers/pgx v0.0.0-20270105044504-bf82cc404037
+	github.com/idem-go/idem/transports/idemgin v0.0.0-20270105044504-bf82cc404037
 	github.com/jackc/pgx/v5 v5.12.0
 	github.com/redis/rueidis v1.0.79
 )

@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
+	github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/stripe/stripe-go/v85 v85.2.0

@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/custom-driver
 go 1.26.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
-	github.com/idem-go/idem/conformance/histories v0.0.0-20270104200850-876fa13124f9
+	github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
+	github.com/idem-go/idem/conformance/histories v0.0.0-20270105044504-bf82cc404037
 	go.etcd.io/bbolt v1.5.0
 )
 

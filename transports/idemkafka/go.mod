@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemkafka
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
+	github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
 	github.com/twmb/franz-go v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.12.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require github.com/cenkalti/backoff/v5 v5.0.2
 
-require github.com/idem-go/idem v0.0.0-20270104200850-876fa13124f9
+require github.com/idem-go/idem v0.0.0-20270105044504-bf82cc404037
 
 require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
