@@ -158,3 +158,26 @@ func TestFullStoreWarnsBeforeADuplicateRunsAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestFullStoreKeepsARecordThatForbidsARerunUntilItExpires(t *testing.T) {
+	t.Parallel()
+	for _, option := range []idem.Option{idem.WithRerunWindow(time.Hour), idem.WithFailurePolicy(idem.PolicyHold)} {
+		synctest.Test(t, func(t *testing.T) {
+			store := stores.Memory(t, idemmemory.WithMaxRecords(smallStoreSize))
+			pay := workloads["plain call"].start(t, stores.Operation(t, "payments", store, idem.AtLeastOnce, option))
+			mail := workloads["plain call"].start(t, stores.Operation(t, "emails", store, idem.AtLeastOnce))
+			pay(0)
+			for key := range keysToOverfill {
+				mail(key)
+			}
+			if pay(0) {
+				t.Error("the payment ran again")
+			}
+
+			for key := range keysToOverfill {
+				time.Sleep(idem.DefaultRetention)
+				pay(key) // it fails the test if the store is full
+			}
+		})
+	}
+}
