@@ -34,10 +34,19 @@ func TestKeySpaceThatYAMLChangesIsRefused(t *testing.T) {
 	}
 }
 
-func TestYAMLLibraryStillRejectsAnOperationsUnknownField(t *testing.T) {
+func TestYAMLLibraryRejectsAnOperationsUnknownFieldByDefault(t *testing.T) {
 	t.Parallel()
-	err := yaml.UnmarshalWithOptions([]byte("operations: {payments: {retension: 7d}}"), new(idemconfig.Config), yaml.Strict())
+	err := yaml.Unmarshal([]byte("operations: {payments: {retension: 7d}}"), new(idemconfig.Config))
 	if err == nil || !strings.Contains(err.Error(), "retension") {
 		t.Errorf("got %v, want an error that names the field", err)
+	}
+}
+
+func TestOperationsCanShareSettingsThroughAYAMLAnchor(t *testing.T) {
+	t.Parallel()
+	var config idemconfig.Config
+	testenv.Must(t, yaml.Unmarshal([]byte("operations:\n  payments: &shared\n    retention: 7d\n  refunds:\n    <<: *shared\n    wait: 1s"), &config))
+	if got := config.Operations["refunds"]; got.Retention != "7d" || got.Wait != "1s" {
+		t.Errorf("got %+v, want both settings", got)
 	}
 }
