@@ -70,7 +70,6 @@ func TestJobsNeedARedisThatKeepsOldRecords(t *testing.T) {
 	}
 }
 
-//nolint:paralleltest // it changes the working directory and the default logger
 func TestCreatingASQLiteStoreAtARelativePathWarnsOnce(t *testing.T) {
 	t.Chdir(t.TempDir())
 	var log testenv.Log
