@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestKeyIsReleasedWhenTheStoreAnswersAgain(t *testing.T) {
@@ -84,4 +85,45 @@ func TestAbandonedRunEndsLikeACrash(t *testing.T) {
 		testenv.Must(t, call(t.Context(), op, succeed))
 		seen.want(t, idem.NoticeTakeover, 1)
 	})
+}
+
+func TestReleaseThatFindsItsKeyTakenIsReportedOnlyIfNoEarlierCopyCanHaveFreedIt(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		released bool          // the first copy reaches the store
+		delay    time.Duration // until a retry claims the key
+		byDriver bool          // the driver resends the release without telling the engine
+		notices  int
+	}{
+		"resent by the engine":                {released: true},
+		"resent by the driver":                {released: true, byDriver: true},
+		"resent after the lease would end":    {released: true, delay: 15 * time.Second},
+		"first arrives after the lease's end": {delay: 15 * time.Second, byDriver: true, notices: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store, seen := withTraits{spy.New(t), traits.Hold(traits.Traits{LimitsRequests: true})}, new(notices)
+				store.RenewHook = spy.Fails // leaves ten seconds of the lease for the release
+				store.ReleaseHook = func(_ context.Context, release func() error) error {
+					store.Set(&store.ReleaseHook, nil)
+					if row.released {
+						wantMatch(t, release(), nil)
+					}
+					time.Sleep(row.delay)
+					wantMatch(t, call(t.Context(), operationOn(t, store.Store, idem.AtLeastOnce), succeed), nil)
+					if row.byDriver {
+						return release()
+					}
+					return spy.ErrCut
+				}
+				err := call(t.Context(), operationOn(t, store, idem.AtLeastOnce, seen.observer()), func(context.Context) error {
+					time.Sleep(idem.DefaultLeaseTTL - 10*time.Second)
+					return io.EOF
+				})
+				wantMatch(t, err, io.EOF)
+				seen.want(t, idem.NoticeNotRecorded, row.notices)
+			})
+		})
+	}
 }
