@@ -4,13 +4,17 @@ import (
 	"context"
 	sqldriver "database/sql/driver"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -63,4 +67,135 @@ func TestRenewalThatIsCanceledInItsBatchIsNotSentAlone(t *testing.T) {
 		}
 		s.wantRequests("batch", "no renew")
 	})
+}
+
+const floodedRequestTime = 100 * time.Millisecond
+
+// floodedStore is a store with one connection, for which many releases are waiting.
+type floodedStore struct {
+	*stagedStore
+
+	served atomic.Int64 // the releases that returned
+}
+
+var floodedDialects = map[string]Dialect{"PostgreSQL": PostgreSQL, "MySQL": MySQL, "SQLite": SQLite}
+
+// newFloodedStore queues requests that take backlog in total. A batch takes batchTime.
+func newFloodedStore(t *testing.T, kind Dialect, backlog, batchTime time.Duration) *floodedStore {
+	t.Helper()
+	slowBatch := []stagedReply{stagedAfter(batchTime, stagedWrite)}
+	s := &floodedStore{stagedStore: newStagedStore(t, kind, staging{
+		"release claim": {stagedAfter(floodedRequestTime, stagedWrite)},
+		"renew":         {stagedWrite},
+		"batch":         slowBatch,
+		"COMMIT":        slowBatch,
+	})}
+	s.db.tenantRouting.Fix()
+	s.startBatching(nil, stagedBatch)
+	for i := range int(backlog / floodedRequestTime) {
+		go func() {
+			p := leasedClaim("flood-" + strconv.Itoa(i))
+			_, _ = s.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token, Keep: time.Hour})
+			s.served.Add(1)
+		}()
+	}
+	synctest.Wait()
+	return s
+}
+
+// renewEach sends n renewals at the given interval, and returns how long the slowest one took.
+func (s *floodedStore) renewEach(n int, interval time.Duration) time.Duration {
+	took := make([]time.Duration, n)
+	var all sync.WaitGroup
+	for i := range n {
+		all.Go(func() {
+			began := time.Now()
+			wantExactly(s.t, testenv.ErrorOf(s.Renew(s.t.Context(), stagedRenewal(strconv.Itoa(i)))))
+			took[i] = time.Since(began)
+		})
+		time.Sleep(interval)
+	}
+	all.Wait()
+	return slices.Max(took)
+}
+
+func (s *floodedStore) batches() int { return s.count("batch") + s.count("COMMIT") }
+
+func TestRenewalsShareABatchThatPassesAFlood(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		s := newFloodedStore(t, kind, 30*time.Second, 0)
+		took := s.renewEach(10, sqlconn.UrgentPatience/11)
+		if took > sqlconn.UrgentPatience+floodedRequestTime || s.batches() != 1 {
+			t.Errorf("got %d batches and a wait of %v, want one batch after %v", s.batches(), took, sqlconn.UrgentPatience)
+		}
+	})
+}
+
+func TestFullBatchesOfRenewalsPassAFloodTogether(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		s := newFloodedStore(t, kind, 30*time.Second, 0)
+		if took := s.renewEach(10*batch.Size, time.Microsecond); took > sqlconn.UrgentPatience+floodedRequestTime {
+			t.Errorf("got a wait of %v, want %v", took, sqlconn.UrgentPatience)
+		}
+	})
+}
+
+// Load shedding would take a longer wait for a sign of overload.
+func TestRenewalWaitsNoLongerThanAShortQueueTakes(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		const backlog = 3 * floodedRequestTime
+		if took := newFloodedStore(t, kind, backlog, 0).renewEach(1, 0); took != backlog {
+			t.Errorf("got a wait of %v, want %v", took, backlog)
+		}
+	})
+}
+
+func TestSteadyRenewalsLeaveOtherRequestsTheirTurns(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		s := newFloodedStore(t, kind, 30*time.Second, sqlconn.UrgentPatience)
+		began := time.Now()
+		s.renewEach(200, 100*time.Millisecond)
+		if got, want := s.served.Load(), int64(time.Since(began)/floodedRequestTime/2)-1; got < want {
+			t.Errorf("got %d other requests served, want half of the time, or at least %d", got, want)
+		}
+	})
+}
+
+func TestRenewalOfAShortLeaseWaitsItsTurn(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		s := newFloodedStore(t, kind, 3*time.Second, 0)
+		p := stagedRenewal("order")
+		p.Lease = minLeaseToBatch - time.Second
+		wantExactly(t, testenv.ErrorOf(s.Renew(t.Context(), p)))
+		if got := s.count("release claim"); got != 30 || s.batches() != 0 {
+			t.Errorf("got %d batches and %d requests before the renewal, want 0 and 30", s.batches(), got)
+		}
+	})
+}
+
+func TestCanceledRenewalLeavesTheFloodItsConnection(t *testing.T) {
+	t.Parallel()
+	for _, patience := range []time.Duration{sqlconn.UrgentPatience / 2, sqlconn.UrgentPatience, sqlconn.UrgentPatience + time.Millisecond} {
+		runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+			t.Helper()
+			s := newFloodedStore(t, kind, 3*time.Second, 0)
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			_, _ = s.Renew(ctx, stagedRenewal("order"))
+			time.Sleep(3 * time.Second)
+			if got := s.served.Load(); got != 30 {
+				t.Errorf("got %d requests served after a renewal gave up in %v, want 30", got, patience)
+			}
+		})
+	}
 }

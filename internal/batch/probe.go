@@ -56,7 +56,7 @@ func (p *Probe) Force(usual Limits) Limits {
 	if p.OnlyFull {
 		return Limits{}
 	}
-	return Limits{Lanes: usual.Lanes, Linger: time.Millisecond}
+	return Limits{Lanes: usual.Lanes, Linger: time.Millisecond, NeverStalls: usual.NeverStalls}
 }
 
 // AcceptsAnyLease reports whether p.AnyLease is set.
