@@ -161,7 +161,7 @@ func TestWaitingRenewalStartsOverBehindTheOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := spy.New(t)
 		const runTime = defaultLease/3 + time.Second
-		queued, ahead := queuedFor(runTime+3*time.Second), make(chan error, 2)
+		queued, ahead := queuedFor(runTime+5*time.Second), make(chan error, 2)
 		store.CompleteHook = queued
 		store.RenewHook = func(ctx context.Context, do func() error) error {
 			isAhead := store.Completions.Load() == 0
@@ -177,11 +177,38 @@ func TestWaitingRenewalStartsOverBehindTheOutcome(t *testing.T) {
 	})
 }
 
+func TestOutcomeThatIsSoonStoredNeedsNoRenewal(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		store.CompleteHook = queuedFor(defaultLease/3 + 3*time.Second)
+		testenv.Must(t, call(t.Context(), operationOn(t, store, idem.AtLeastOnce), sleeping(defaultLease/3-time.Millisecond)))
+		wantEqual(t, "renewals", store.Renewals.Load(), 0)
+	})
+}
+
+func TestLeaseThatIsNearlyOverIsStillRenewedForItsOutcome(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		store.RenewHook = spy.Fails
+		store.CompleteHook = queuedFor(defaultLease + 5*time.Second)
+		result := startCall(t.Context(), operationOn(t, store, idem.AtLeastOnce), func(context.Context) error {
+			time.Sleep(defaultLease - defaultLease/10 - time.Second)
+			store.Set(&store.RenewHook, nil)
+			return nil
+		})
+		time.Sleep(defaultLease + time.Second)
+		wantMatch(t, call(t.Context(), operationOn(t, store.Store, idem.AtLeastOnce), forbidden(t)), idem.ErrInProgress)
+		testenv.Must(t, <-result)
+	})
+}
+
 func TestRenewalThatArrivesAfterItsOutcomeReportsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, seen := spy.New(t), new(notices)
-		store.CompleteHook = answersAfter(2 * time.Second)
+		store.CompleteHook = answersAfter(4900 * time.Millisecond)
 		op := operationOn(t, store, idem.AtMostOnce, seen.observer())
 		testenv.Must(t, call(t.Context(), op, sleeping(defaultLease/3-time.Second)))
 		wantEqual(t, "renewals", store.Renewals.Load(), 1)
