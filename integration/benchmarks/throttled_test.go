@@ -2,7 +2,11 @@ package benchmarks_test
 
 import (
 	"bytes"
+	"context"
+	"database/sql"
+	sqldriver "database/sql/driver"
 	"net"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -10,6 +14,7 @@ import (
 
 	"github.com/jmoiron/sqlx"
 	"github.com/redis/rueidis"
+	modernc "modernc.org/sqlite"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -42,6 +47,10 @@ var throttledStores = []struct {
 		b.Helper()
 		return openThrottledSQL(b, "mysql", testenv.MySQL, throttledTrip)
 	}},
+	{"mariadb", func(b *testing.B) driver.Driver {
+		b.Helper()
+		return openThrottledSQL(b, "mysql", testenv.MariaDB, throttledTrip)
+	}},
 	{"unbatched-mysql", func(b *testing.B) driver.Driver {
 		b.Helper()
 		return openThrottledSQL(b, "mysql", testenv.MySQL, throttledTrip, idemsql.WithoutBatches())
@@ -49,6 +58,10 @@ var throttledStores = []struct {
 	{"redis", func(b *testing.B) driver.Driver {
 		b.Helper()
 		return openThrottledRedis(b, throttledScriptTime)
+	}},
+	{"sqlite", func(b *testing.B) driver.Driver {
+		b.Helper()
+		return openThrottledSQLite(b, 3*throttledScriptTime/2) // only two of a call's three requests commit
 	}},
 }
 
@@ -64,6 +77,39 @@ func openThrottledSQL(b *testing.B, client string, backend testenv.Name, trip ti
 	store, err := idemsql.New(b.Context(), db, append(opts, idemsql.WithTable(table))...)
 	testenv.Must(b, err)
 	return store
+}
+
+// openThrottledSQLite makes each commit take time, as on a slow disk.
+func openThrottledSQLite(b *testing.B, commitTime time.Duration) driver.Driver {
+	b.Helper()
+	// Without real syncs, the machine's disk doesn't add to commitTime.
+	dsn := strings.Replace(idemsql.SQLiteDSN(filepath.Join(b.TempDir(), "bench.db")), "synchronous(FULL)", "synchronous(OFF)", 1)
+	db := sqlx.NewDb(sql.OpenDB(slowDisk{dsn, commitTime}), "sqlite")
+	b.Cleanup(func() { _ = db.Close() })
+	db.SetMaxOpenConns(throttledConnections)
+	db.SetMaxIdleConns(throttledConnections)
+	store, err := idemsql.Open(b.Context(), db)
+	testenv.Must(b, err)
+	return store
+}
+
+// slowDisk opens SQLite connections that pause before each commit.
+type slowDisk struct {
+	dsn        string
+	commitTime time.Duration
+}
+
+func (slowDisk) Driver() sqldriver.Driver { return new(modernc.Driver) }
+
+func (d slowDisk) Connect(context.Context) (sqldriver.Conn, error) {
+	conn, err := d.Driver().Open(d.dsn)
+	if hooks, ok := conn.(modernc.HookRegisterer); ok && err == nil {
+		hooks.RegisterCommitHook(func() int32 {
+			sleepUntil(time.Now().Add(d.commitTime))
+			return 0
+		})
+	}
+	return conn, err
 }
 
 // openThrottledRedis makes each script take time, one after another. A slow network alone wouldn't
