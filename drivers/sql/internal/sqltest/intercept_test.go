@@ -10,6 +10,7 @@ import (
 	"github.com/jmoiron/sqlx"
 	"github.com/lib/pq"
 
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -150,4 +151,29 @@ func (t interceptedTx) end(request string, send func() error) error {
 		return err
 	}
 	return send()
+}
+
+type hookingConnector struct {
+	sqldriver.Connector
+
+	wrap func(fullConn) sqldriver.Conn
+}
+
+func (c hookingConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
+	conn, err := c.Connector.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.wrap(conn.(fullConn)), nil
+}
+
+// withWrappedConns opens another store on b's table. Its pool has one connection.
+func (b *testStore) withWrappedConns(connector sqldriver.Connector, wrap func(fullConn) sqldriver.Conn) *testStore {
+	b.t.Helper()
+	db := sqlx.NewDb(sql.OpenDB(hookingConnector{connector, wrap}), b.db.DriverName())
+	db.SetMaxOpenConns(1)
+	b.t.Cleanup(func() { _ = db.Close() })
+	store, err := idemsql.New(b.t.Context(), db, b.opts...)
+	testenv.Must(b.t, err)
+	return &testStore{Store: store, t: b.t, db: db, path: b.path, table: b.table, opts: b.opts}
 }
