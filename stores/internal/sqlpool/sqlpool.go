@@ -10,6 +10,7 @@ import (
 	"time"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/sharedpool"
 	"github.com/idem-go/idem/internal/sqldial"
 	"github.com/idem-go/idem/stores"
 )
@@ -27,6 +28,7 @@ const (
 
 // Source describes a database.
 type Source struct {
+	Address    string // identifies the database and its settings; see package sharedpool
 	NewPool    func() (*sql.DB, error)
 	Table      string // empty for the default table
 	Unprepared bool
@@ -63,54 +65,57 @@ func (s Source) Greet(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-// Open opens the store. Together, its pools have at most o.MaxConnections connections.
-func (s Source) Open(ctx context.Context, o stores.Options) (_ stores.Store, err error) {
-	var pools []*sql.DB
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, s.closePools(pools))
-		}
-	}()
+// pools holds a store's connections, which stores with the same address may share.
+type pools struct {
+	first, second *sql.DB         // second is nil if the limit is too small to keep any in reserve
+	dialer        *sqldial.Dialer // the one that opened their sockets; may be nil
+}
 
-	reserve := o.MaxConnections / secondPoolDivisor
-	first, err := s.newBoundedPool(o.MaxConnections - reserve)
+// Open opens the store. Together, its pools have at most o.MaxConnections connections.
+func (s Source) Open(ctx context.Context, o stores.Options) (stores.Store, error) {
+	p, release, err := sharedpool.Acquire(ctx, s.Address, func() (pools, func() error, error) { return s.openPools(o) })
 	if err != nil {
 		return stores.Store{}, err
-	}
-	pools = append(pools, first)
-
-	opts := s.storeOptions(o)
-	if reserve > 0 {
-		second, err := s.newBoundedPool(reserve)
-		if err != nil {
-			return stores.Store{}, err
-		}
-		pools = append(pools, second)
-		opts = append(opts, idemsql.WithSecondPool(second))
 	}
 
 	open := idemsql.Open[*sql.DB]
 	if o.Existing {
 		open = idemsql.New[*sql.DB]
 	}
-	store, err := open(ctx, first, opts...)
+	store, err := open(ctx, p.first, s.storeOptions(p, o)...)
 	if err != nil {
-		return stores.Store{}, err
+		return stores.Store{}, errors.Join(err, release())
 	}
 
 	if !store.Capabilities().SingleWriter { // SQLite deletes an in-memory database when its last connection closes
-		first.SetConnMaxIdleTime(maxIdleTime)
-		for _, db := range pools {
-			db.SetConnMaxLifetime(maxLifetime)
+		p.first.SetConnMaxIdleTime(maxIdleTime)
+		p.first.SetConnMaxLifetime(maxLifetime)
+		if p.second != nil {
+			p.second.SetConnMaxLifetime(maxLifetime)
 		}
 	}
-	return stores.Store{Driver: store, Close: func() error { return s.closePools(pools) }}, nil
+	return stores.Store{Driver: store, Close: release}, nil
 }
 
-func (s Source) closePools(pools []*sql.DB) error {
+func (s Source) openPools(o stores.Options) (_ pools, closePools func() error, err error) {
+	p := pools{dialer: s.dialer}
+	reserve := o.MaxConnections / secondPoolDivisor
+	p.first, err = s.newBoundedPool(o.MaxConnections - reserve)
+	if err == nil && reserve > 0 {
+		p.second, err = s.newBoundedPool(reserve)
+	}
+	if err != nil {
+		return pools{}, nil, errors.Join(err, s.closePools(p))
+	}
+	return p, func() error { return s.closePools(p) }, nil
+}
+
+func (s Source) closePools(p pools) error {
 	closePools := func() (err error) {
-		for _, db := range pools {
-			err = errors.Join(err, db.Close())
+		for _, db := range []*sql.DB{p.first, p.second} {
+			if db != nil {
+				err = errors.Join(err, db.Close())
+			}
 		}
 		return err
 	}
@@ -130,10 +135,13 @@ func (s Source) newBoundedPool(size int) (*sql.DB, error) {
 	return db, nil
 }
 
-func (s Source) storeOptions(o stores.Options) []idemsql.Option {
+func (s Source) storeOptions(p pools, o stores.Options) []idemsql.Option {
 	opts := []idemsql.Option{idemsql.WithTable(cmp.Or(s.Table, idemsql.DefaultTable))}
-	if s.dialer != nil {
-		opts = append(opts, dialerOption{dialer: s.dialer})
+	if p.second != nil {
+		opts = append(opts, idemsql.WithSecondPool(p.second))
+	}
+	if p.dialer != nil {
+		opts = append(opts, dialerOption{dialer: p.dialer})
 	}
 	if s.Unprepared {
 		opts = append(opts, idemsql.WithoutPreparedStatements())

@@ -113,3 +113,48 @@ func TestMistakeIsExplainedWithoutThePassword(t *testing.T) {
 		}
 	}
 }
+
+func TestNestedCallIsRolledBackWithItsCallerIfOnlyTheirTablesDiffer(t *testing.T) {
+	t.Parallel()
+	allstores.Each(t, append([]testenv.Name{testenv.SQLite}, sqlServers...), func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		var orders, ledger string
+		if name == testenv.SQLite {
+			file := "sqlite:" + testenv.Backend(t, name)
+			orders, ledger = file+"#orders", file+"#ledger"
+		} else {
+			first, second := allstores.NewPlace(t, name), allstores.NewPlace(t, name)
+			orders, ledger = first.DSN+"#"+first.Table, first.DSN+"#"+second.Table
+		}
+		registry, err := idemconfig.Open(t.Context(), idemconfig.Config{Operations: operations{
+			"orders": {Store: orders, Guarantee: "exactly-once"}, "payments": {Store: ledger, Guarantee: "exactly-once"},
+		}})
+		testenv.Must(t, err)
+
+		errOutOfStock := errors.New("out of stock")
+		err = idem.Do(registry.Context(t.Context()), "order-42", func(ctx context.Context) error {
+			testenv.Must(t, testenv.ErrorOf(pay(ctx, "rolled back")))
+			return errOutOfStock
+		}, idem.Alias("orders"))
+		if !errors.Is(err, errOutOfStock) {
+			t.Errorf("got %v, want the function's error", err)
+		}
+		wantReceipt(t, registry, "second", "second")
+
+		op, err := registry.Operation("orders")
+		testenv.Must(t, errors.Join(err, registry.Close(t.Context())))
+		if err := op.Driver().(*idemsql.Store).DB().PingContext(t.Context()); err == nil {
+			t.Error("the pool is still open after Close")
+		}
+	})
+}
+
+func TestInMemorySQLiteStoresWithDifferentNamesStaySeparateDatabases(t *testing.T) {
+	t.Parallel()
+	registry, err := idemconfig.Open(t.Context(), idemconfig.Config{Operations: operations{
+		"orders": {Store: "sqlite::memory:#orders", Guarantee: "exactly-once"}, "payments": {Store: "sqlite::memory:#ledger", Guarantee: "at-least-once"},
+	}})
+	testenv.Must(t, err)
+	charge := func(ctx context.Context) error { return testenv.ErrorOf(pay(ctx, "paid")) } // one database would refuse this call
+	testenv.Must(t, errors.Join(idem.Do(registry.Context(t.Context()), "order-42", charge, idem.Alias("orders")), registry.Close(t.Context())))
+}
