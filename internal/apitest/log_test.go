@@ -199,7 +199,7 @@ func TestVerifyTellsTheStoreWhichGuaranteesHaveARetention(t *testing.T) {
 
 	all, err := idem.NewRegistry(mails, stores.Operation(t, "wires", store, idem.AtMostOnce), stores.Operation(t, "events", store, idem.AtLeastOnce))
 	testenv.Must(t, errors.Join(err, all.Verify(t.Context())))
-	if got, want := fmt.Sprint(store.asked), "{AtLeastOnce, AtMostOnce AtLeastOnce}"; got != want {
+	if got, want := fmt.Sprint(store.asked), "{AtLeastOnce, AtMostOnce AtLeastOnce none}"; got != want {
 		t.Errorf("beside an operation without a retention: got %s, want %s", got, want)
 	}
 }
