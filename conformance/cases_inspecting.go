@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -45,6 +47,12 @@ var inspectingCases = []testCase{
 		"List returns exactly the records in ListParams.State, or in every state if it's unset, counting an expired AtMostOnce lease as " +
 			"uncertain, and with SkipCompleted it may omit completed records but no others.",
 		needs{declaresLeases, isLister}, listsByState,
+	},
+	{
+		"inspecting/lists-by-id",
+		"With ListParams.ID or IDPart, List may return extra records, but never omits one whose ID has or contains those bytes, " +
+			"whatever its scope and state.",
+		needs{declaresLeases, isLister}, listsByID,
 	},
 	{
 		"inspecting/limit-is-above-zero",
@@ -290,6 +298,51 @@ func listsByState(s *suite) {
 	for k, state := range want {
 		if state != driver.StateCompleted && got[k] != state {
 			s.Errorf("List with SkipCompleted returned %v, want also %v in %v", got, k, state)
+		}
+	}
+
+	got = s.listStates(driver.ListParams{State: driver.StateUncertain, SkipCompleted: true, Limit: 2})
+	for k, state := range want {
+		if state == driver.StateUncertain && got[k] != state {
+			s.Errorf("List with SkipCompleted and %v returned %v, want also %v", state, got, k)
+		}
+	}
+}
+
+func listsByID(s *suite) {
+	// The IDs have characters that patterns treat specially, and bytes that aren't text. They're
+	// among enough others that a driver with small pages finds nothing on some.
+	wanted := []string{"k", "k\x00", "K", "order-k-1", `%_\.*[k`, "\xff\x00é"}
+	ids := slices.Clone(wanted)
+	for i := range 12 {
+		ids = append(ids, fmt.Sprint("filler ", i))
+	}
+	var stored []driver.Key
+	for i, scope := range []string{"a", "b"} {
+		for _, id := range ids {
+			p := s.claimParams()
+			p.Key = driver.Key{Scope: scope, ID: id}
+			s.wantGranted(p)
+			if i == 0 {
+				s.complete(completeParams(p))
+			}
+			stored = append(stored, p.Key)
+		}
+	}
+
+	var filters []driver.ListParams
+	for _, id := range wanted {
+		filters = append(filters, driver.ListParams{ID: id, Limit: 1})
+	}
+	for _, part := range []string{"k", "-1", "\x00", `_\.*[`, "\xa9"} {
+		filters = append(filters, driver.ListParams{IDPart: part, Limit: 2})
+	}
+	for _, p := range filters {
+		got := s.listStates(p)
+		for _, k := range stored {
+			if matches := k.ID == p.ID || p.ID == "" && strings.Contains(k.ID, p.IDPart); matches && got[k] == 0 {
+				s.Errorf("List with the ID %q and the IDPart %q omitted %q", p.ID, p.IDPart, k)
+			}
 		}
 	}
 }

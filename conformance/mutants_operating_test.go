@@ -1,6 +1,9 @@
 package conformance
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/idem-go/idem/conformance/internal/tiny"
 	"github.com/idem-go/idem/driver"
 )
@@ -69,6 +72,38 @@ var operatingFaults = []fault{
 			p.State = driver.StateUncertain
 		}
 		return next(p)
+	}},
+	{name: "skips expired claims when it lists unknown outcomes", list: func(m *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		if p.SkipCompleted && p.State == driver.StateUncertain {
+			res.Records = slices.DeleteFunc(res.Records, func(r driver.Record) bool { return m.stored(r.Key).State != p.State })
+		}
+		return res, err
+	}},
+	{name: "lists an ID in only one scope", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		if slices.ContainsFunc(res.Records, func(r driver.Record) bool { return r.Key.ID == p.ID }) {
+			res.Next = ""
+		}
+		return res, err
+	}},
+	{name: "ends a list at a page without the ID", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		if p.ID != "" && !slices.ContainsFunc(res.Records, func(r driver.Record) bool { return r.Key.ID == p.ID }) {
+			res.Next = ""
+		}
+		return res, err
+	}},
+	{name: "matches IDPart only as a prefix", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		res.Records = slices.DeleteFunc(res.Records, func(r driver.Record) bool { return !strings.HasPrefix(r.Key.ID, p.IDPart) })
+		return res, err
+	}},
+	{name: "matches IDPart as a pattern", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		unescaped := strings.ReplaceAll(p.IDPart, `\`, "") // as LIKE does
+		res.Records = slices.DeleteFunc(res.Records, func(r driver.Record) bool { return !strings.Contains(r.Key.ID, unescaped) })
+		return res, err
 	}},
 	{name: "accepts a zero limit in List", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		p.Limit = max(p.Limit, 1)

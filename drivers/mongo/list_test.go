@@ -93,3 +93,29 @@ func TestListDownloadsNoCompletedRecordsAndSkipsOtherKeySpaces(t *testing.T) {
 		t.Errorf("listing an empty key space took %d pages, want at most 3", pages)
 	}
 }
+
+func TestListDownloadsOnlyTheRecordsWithTheIDOrState(t *testing.T) {
+	t.Parallel()
+	var received atomic.Int64
+	monitor := &event.CommandMonitor{Succeeded: func(_ context.Context, e *event.CommandSucceededEvent) {
+		if batch, ok := e.Reply.Lookup("cursor", "firstBatch").ArrayOK(); ok {
+			documents, _ := batch.Values()
+			received.Add(int64(len(documents)))
+		}
+	}}
+	store, err := idemmongo.Open(t.Context(), newDatabase(t, connect(t, at(t, testenv.Mongo).SetMonitor(monitor))))
+	testenv.Must(t, err)
+
+	op := on(t, "emails", store, idem.AtLeastOnce)
+	for i := range 20 {
+		_ = call(t.Context(), strconv.Itoa(i), timeOut, op) // releases the key
+	}
+	_ = call(t.Context(), "unknown", timeOut, on(t, "payouts", store, idem.AtMostOnce))
+
+	for _, p := range []driver.ListParams{{ID: "1", Limit: 50}, {State: driver.StateUncertain, SkipCompleted: true, Limit: 50}} {
+		received.Store(0)
+		if records, _ := listAll(t, store, p); len(records) != 1 || received.Load() != 1 {
+			t.Errorf("%+v: got %d records from %d documents, want one of each", p, len(records), received.Load())
+		}
+	}
+}

@@ -23,7 +23,7 @@ type smallPages struct {
 	*idemsql.Store
 
 	limit      int
-	unfiltered bool // as a driver that ignores KeySpace and SkipCompleted
+	unfiltered bool // as a driver that ignores the optional filters
 	listed     int
 }
 
@@ -32,6 +32,8 @@ func (d *smallPages) List(ctx context.Context, p driver.ListParams) (driver.List
 	if d.unfiltered {
 		p.KeySpace = ""
 		p.SkipCompleted = false
+		p.ID = ""
+		p.IDPart = ""
 	}
 	res, err := d.Store.List(ctx, p)
 	d.listed += len(res.Records)
@@ -125,6 +127,73 @@ func TestFiltersFindRecordsBehindManyOthersWithoutGettingThese(t *testing.T) {
 			testenv.Must(t, err)
 			if len(page.Records) != 2 || page.Partial || lister.listed != 2 {
 				t.Errorf("%+v found %q among %d records, partial: %v; want both payments among 2", p, keysOf(page.Records), lister.listed, page.Partial)
+			}
+		}
+	})
+}
+
+func TestFiltersOfTheDriverChangeNoSearch(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("k", 300)
+	stored := []string{
+		"42", "142", "42,", " 43 ", idem.JoinKey("order", "44"), "45%", "45a", "É", "é", "k\x00", "\xff", `a\b`, "line\n", long, long + "2",
+	}
+	typed := append([]string{"43", `"42"`, " 42", "44", "4", "45_", "45A", "2:44", " ", `"` + long + `"`, "hex:ff", `line\n`, "absent"}, stored...)
+
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		d, _ := allstores.SQL(t, name)
+		for _, operation := range []idem.Alias{"pay", "pays"} {
+			op := stores.Operation(t, operation, d, idem.AtMostOnce)
+			for _, key := range stored {
+				run(t, op, key, nil)
+				run(t, op, key, context.DeadlineExceeded, idem.WithScope("tenant"))
+			}
+		}
+		all := admin.New(&smallPages{Store: d.(*idemsql.Store), limit: 1000, unfiltered: true}, ignore)
+
+		found, similar := 0, 0
+		for i, key := range typed {
+			for _, p := range []admin.ListParams{{}, {Operation: "pay", KeyAsShown: true}, {Status: admin.Unknown}, {Status: admin.Failed}} {
+				p.Key = key
+				p.Scan = admin.ScanAll
+				want, err := all.List(t.Context(), p)
+				testenv.Must(t, err)
+				got, err := admin.New(&smallPages{Store: d.(*idemsql.Store), limit: 1 + i%5}, ignore).List(t.Context(), p)
+				testenv.Must(t, err)
+
+				same := func(a, b admin.Record) bool { return a.Stored == b.Stored }
+				wantSimilar := slices.DeleteFunc(want.Similar, func(r admin.Record) bool { return p.Status == admin.Unknown && r.Status != p.Status })
+				if !slices.EqualFunc(got.Records, want.Records, same) || !slices.EqualFunc(got.Similar, wantSimilar, same) {
+					t.Errorf("%+v found %q and suggested %q, want %q and %q",
+						p, keysOf(got.Records), keysOf(got.Similar), keysOf(want.Records), keysOf(wantSimilar))
+				}
+				found += len(got.Records)
+				similar += len(got.Similar)
+			}
+		}
+		if found == 0 || similar == 0 {
+			t.Errorf("the searches found %d records and suggested %d, want some of each", found, similar)
+		}
+	})
+}
+
+func TestSearchDownloadsOnlyTheKeyOrElseTheKeysThatContainIt(t *testing.T) {
+	t.Parallel()
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		d, _ := allstores.SQL(t, name)
+		op := stores.Operation(t, "payments", d, idem.AtLeastOnce)
+		for i := range 50 {
+			run(t, op, strconv.Itoa(i), nil, idem.WithScope("user "+strconv.Itoa(i)))
+		}
+
+		for key, want := range map[string]int{"1": 1, `"42"`: 1, "absent": 0} {
+			lister := &smallPages{Store: d.(*idemsql.Store), limit: 2}
+			page, err := admin.New(lister, ignore).List(t.Context(), admin.ListParams{Key: key, Scan: admin.ScanAll})
+			testenv.Must(t, err)
+			if shown := len(page.Records) + len(page.Similar); shown != want || lister.listed != want {
+				t.Errorf("searching for %s showed %d records and downloaded %d, want %d", key, shown, lister.listed, want)
 			}
 		}
 	})

@@ -133,8 +133,34 @@ func (d *dialectTable) checkLists() {
 	three := argumentValues{param.Limit: int64(3)}
 	d.wantFound("List", stmt.List, "4", three, "b/5", "b/6", "c/1")
 	d.wantFound("ListOpen", stmt.ListOpen, "2", three, "b/3", "b/4", "c/1")
-	d.wantFound("ListUncompleted", stmt.ListUncompleted, "4", three, "c/1")
-	d.wantFound("ListUncompleted up to a completed record", stmt.ListUncompleted, "3", three, "b/4", "b/6")
+	d.checkFilteredLists()
+}
+
+func (d *dialectTable) checkFilteredLists() {
+	d.t.Helper()
+	filter := func(limit int64, skipped driver.State, wanted string) argumentValues {
+		return argumentValues{
+			param.Limit: limit, param.SkippedState: int64(skipped), param.Wanted: []byte(wanted),
+			param.Window: int64(7), param.EndScope: []byte("erase"), param.EndID: []byte("1"),
+		}
+	}
+	const completed, released = driver.StateCompleted, driver.StateReleased
+
+	d.wantFound("ScanUncompleted", stmt.ScanUncompleted, "2", filter(2, completed, ""), "b/3", "b/4")
+	d.wantFound("ScanUncompleted without released records", stmt.ScanUncompleted, "2", filter(9, released, ""), "b/4", "c/1")
+	d.wantFound("ListUncompleted", stmt.ListUncompleted, "4", filter(3, completed, ""), "c/1")
+	d.wantFound("ListUncompleted without released records", stmt.ListUncompleted, "2", filter(5, released, ""), "b/4", "c/1")
+	for name, id := range map[string]stmt.ID{"ScanByID": stmt.ScanByID, "ScanByIDPart": stmt.ScanByIDPart} {
+		d.wantFound(name, id, "1", filter(2, completed, "1"), "c/1", "erase/1")
+	}
+	for name, id := range map[string]stmt.ID{"ListByID": stmt.ListByID, "ListByIDPart": stmt.ListByIDPart} {
+		d.wantFound(name+" up to the limit", id, "1", filter(1, completed, "1"), "c/1")
+		d.wantFound(name, id, "1", filter(9, completed, "1"), "c/1", "erase/1")
+	}
+	if d.dialect.Templates[stmt.WindowEnd] == "" {
+		d.wantFound("ListUncompleted up to a completed record", stmt.ListUncompleted, "3", filter(3, completed, ""), "b/4", "b/6")
+		d.wantFound("ListByID up to another ID", stmt.ListByID, "1", filter(9, completed, "5"), "b/5", "erase/1")
+	}
 }
 
 // dueSince makes the searches by time skip the rows that were due earlier.
