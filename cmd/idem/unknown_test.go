@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"net/http"
 	"os"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/identity"
 	"github.com/idem-go/idem/internal/testenv"
@@ -92,6 +94,48 @@ func TestListShowsTheKeysThatWereSent(t *testing.T) {
 //nolint:paralleltest // sets the environment
 func TestListShowsTheKeysThatWereSentOnDynamoDB(t *testing.T) {
 	checkStepKeys(t, "dynamodb://"+useDynamoDB(t).CreateTable(t), "payments")
+}
+
+func TestListShowsEveryUnknownOrStuckRecordUnlessItIsGivenALimit(t *testing.T) {
+	t.Parallel()
+	const records = admin.DefaultScan + 2500 // more than the page on which a default scan stops
+	for status, lapse := range map[string]driver.OnLapse{"unknown": driver.Uncertain, "stuck": driver.TakeOver} {
+		t.Run(status, func(t *testing.T) {
+			t.Parallel()
+			address := newFile(t)
+			guarantee := map[driver.OnLapse]driver.Guarantee{driver.Uncertain: driver.AtMostOnce, driver.TakeOver: driver.AtLeastOnce}[lapse]
+			_, err := open(t, address).Claim(t.Context(), driver.ClaimParams{
+				Key: driver.Key{Scope: "payments", ID: "0"}, Token: driver.Token{1}, Format: 1,
+				Guarantee: guarantee, OnLapse: lapse, Lease: time.Hour, Retention: 24 * time.Hour,
+			})
+			testenv.Must(t, err)
+			copyAsLapsed(t, address, records)
+
+			list := []string{"list", "--json", "--status", status, "--store", address}
+			if r := command(t, list...); len(parse[listJSON](t, r).Records) != records || r.stderr != "" {
+				t.Errorf("got %d records and the note %q, want %d and none", len(parse[listJSON](t, r).Records), r.stderr, records)
+			}
+			if r := command(t, append(list, "--limit", "3")...); len(parse[listJSON](t, r).Records) != 3 {
+				t.Errorf("got %d records with --limit 3", len(parse[listJSON](t, r).Records))
+			}
+			if r := command(t, append(list, "--scan", "1")...); !strings.Contains(r.stderr, "Read only") {
+				t.Errorf("got the note %q with --scan 1, want one about a partial scan", r.stderr)
+			}
+		})
+	}
+}
+
+// copyAsLapsed adds n copies of a SQLite store's only claim, whose leases expired.
+func copyAsLapsed(t *testing.T, address string, n int) {
+	t.Helper()
+	db, err := sql.Open("sqlite", strings.TrimPrefix(address, "sqlite:"))
+	testenv.Must(t, err)
+	defer db.Close()
+
+	const columns = "scope, format, state, guarantee, on_lapse, token, fence, generation, attempt, took_over, claimed_at, retention, tombstone, purge_at"
+	_, err = db.ExecContext(t.Context(), `WITH RECURSIVE numbers(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM numbers WHERE i < ?)
+		INSERT INTO idem_records (id, lease_end, `+columns+`) SELECT CAST(i AS BLOB), claimed_at, `+columns+` FROM idem_records, numbers`, n)
+	testenv.Must(t, err)
 }
 
 func TestListSaysWhenJSONIsCutOff(t *testing.T) {
