@@ -102,6 +102,29 @@ func occupyPipelines(t *testing.T, client pipeliningClient) {
 	}
 }
 
+func TestFewCallersSharePipelinesOnlyIfACrowdIsExpected(t *testing.T) {
+	t.Parallel()
+	for _, expected := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			var server echoServer
+			client := hookServer(server.serve).client(t)
+			client.tenantRouting.Fix()
+			if expected {
+				client.Traits().ExpectCrowd()
+			}
+
+			var calls sync.WaitGroup
+			for range minCallersToBatch {
+				calls.Go(func() { client.Do(t.Context(), scriptOn("a")) })
+			}
+			calls.Wait()
+			if shared := len(server.pipelines) > 0; shared != expected {
+				t.Errorf("a crowd is expected: %t; got the pipelines %q", expected, server.pipelines)
+			}
+		})
+	}
+}
+
 func TestOnlySmallSingleScriptsShareAPipeline(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
