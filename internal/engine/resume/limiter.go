@@ -1,0 +1,89 @@
+package resume
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxStartingRuns limits how many runs may be claiming their keys. If all of a backlog's jobs could
+// do that together, they would fill a slow store's queue, and other calls would time out behind
+// them. This way, jobs start only as fast as the store responds.
+const maxStartingRuns = 16
+
+// runLimiter decides when another function may start. Each run has its own limit on how many
+// functions, including itself, may run at the same time, and the strictest limit applies to all.
+// Only one goroutine may wait in it.
+type runLimiter struct {
+	changed chan struct{} // signals that a run started its function or ended
+
+	mu       sync.Mutex
+	limits   []int // one for each run
+	starting int
+}
+
+func newRunLimiter() *runLimiter { return &runLimiter{changed: make(chan struct{}, 1)} }
+
+// runSlot is one run's place in a [runLimiter].
+type runSlot struct {
+	started func() // may be called any number of times
+	release func()
+}
+
+// acquire waits until a run with this limit may start. It returns false if ctx is done first, or if
+// no other run starts its function or ends for as long as patience.
+func (l *runLimiter) acquire(ctx context.Context, limit int, patience time.Duration) (runSlot, bool) {
+	for !l.tryAdd(limit) {
+		select {
+		case <-l.changed:
+		case <-time.After(patience):
+			return runSlot{}, false
+		case <-ctx.Done():
+			return runSlot{}, false
+		}
+	}
+
+	started := sync.OnceFunc(func() { l.change(func() { l.starting-- }) })
+	release := func() {
+		started()
+		l.change(func() {
+			i := slices.Index(l.limits, limit)
+			l.limits = slices.Delete(l.limits, i, i+1)
+		})
+	}
+	return runSlot{started: started, release: release}, true
+}
+
+func (l *runLimiter) tryAdd(limit int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	limits := append(l.limits, limit) //nolint:gocritic // it's kept only if the run may start
+	if len(limits) > slices.Min(limits) || l.starting >= maxStartingRuns {
+		return false
+	}
+	l.limits = limits
+	l.starting++
+	return true
+}
+
+func (l *runLimiter) change(f func()) {
+	l.mu.Lock()
+	f()
+	l.mu.Unlock()
+
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}
+
+type startedCtxKey struct{}
+
+// JobStarted reports that the job with this context claimed its key, so that [Run] can start
+// another. It does nothing if Run or [Once] didn't start the job.
+func JobStarted(ctx context.Context) {
+	if started, ok := ctx.Value(startedCtxKey{}).(func()); ok {
+		started()
+	}
+}

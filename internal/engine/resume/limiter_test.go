@@ -1,0 +1,107 @@
+package resume
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+)
+
+// company records the most functions that ran at the same time as one of each kind.
+type company struct {
+	mu      sync.Mutex
+	running map[string]string // the kind of each ID
+	most    map[string]int
+	runs    int
+}
+
+func (c *company) run(id string, d time.Duration) {
+	c.mu.Lock()
+	c.runs++
+	c.running[id], _, _ = strings.Cut(id, " ")
+	for _, kind := range c.running {
+		c.most[kind] = max(c.most[kind], len(c.running))
+	}
+	c.mu.Unlock()
+
+	time.Sleep(d)
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.running, id)
+}
+
+// drain runs a backlog whose scope "calls" has resumable calls. A key of the kind "crashed" was
+// interrupted in its first attempt, "suspect" in its second, and "failed" returned an error.
+func drain(t *testing.T, b *backlog, duration func() time.Duration) *company {
+	t.Helper()
+	for i := range b.keys {
+		k := &b.keys[i]
+		k.Idle = time.Hour
+		kind, _, _ := strings.Cut(k.Key.ID, " ")
+		k.Attempt = map[string]int{"crashed": 1, "suspect": 2, "failed": 3}[kind]
+		k.Lapsed = kind == "crashed" || kind == "suspect"
+	}
+
+	c := &company{running: map[string]string{}, most: map[string]int{}}
+	function := func(scope string) Function {
+		return Function{
+			Scope: scope, Lease: lease, Scheduled: scope == "jobs", Track: untracked,
+			Prepare: func(k *driver.UnfinishedKey) (func(context.Context), error) {
+				d := duration()
+				return func(ctx context.Context) {
+					if scope == "jobs" {
+						JobStarted(ctx)
+					}
+					c.run(k.Key.ID, d)
+				}, nil
+			},
+		}
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	Run(ctx, b, func() []Function { return []Function{function("jobs"), function("calls")} }, func(err error) { t.Errorf("got the report %v", err) })
+	return c
+}
+
+func TestEachKindOfRunKeepsItsLimitWhateverRunsBesideIt(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(5) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			b := newBacklog()
+			b.add("jobs", "new", 300, time.Hour, time.Second)
+			b.add("jobs", "failed", 300, time.Hour, time.Second)
+			b.add("jobs", "crashed", 20, time.Hour-time.Duration(random.IntN(100))*time.Second, time.Second/4)
+			b.add("jobs", "suspect", 3, time.Hour-time.Duration(random.IntN(100))*time.Second, time.Second)
+			b.add("calls", "call", 20, time.Hour, time.Second)
+			keys := len(b.keys)
+
+			c := drain(t, b, func() time.Duration { return time.Second + time.Duration(random.Int64N(int64(time.Second))) })
+			for kind, want := range map[string]int{"new": 64, "failed": 64, "crashed": 8, "call": 8, "suspect": 1} {
+				if c.most[kind] != want || c.runs != keys {
+					t.Errorf("seed %d: up to %d functions ran with a %s one, and %d in all; want %d and %d", seed, c.most[kind], kind, c.runs, want, keys)
+				}
+			}
+		})
+	}
+}
+
+func TestWaitingForManyJobsIsNoHangWhileTheyKeepReturning(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBacklog()
+		b.add("jobs", "new", maxRunningJobs, time.Hour, time.Second)
+		b.add("jobs", "crashed", 1, time.Minute, 0)
+
+		var duration time.Duration
+		if c := drain(t, b, func() time.Duration { duration += lease / 4; return duration }); c.runs != maxRunningJobs+1 {
+			t.Errorf("got %d runs, want %d", c.runs, maxRunningJobs+1)
+		}
+	})
+}
