@@ -79,6 +79,35 @@ func TestConfiguredStoreCommitsTheEffectWithItsRecord(t *testing.T) {
 	})
 }
 
+func TestNestedCallIsRolledBackWithItsCallerIfOnlyTheirCollectionsDiffer(t *testing.T) {
+	t.Parallel()
+
+	url := testenv.Backend(t, testenv.Mongo)
+	db := mongotest.Connect(t, url)
+	ledger := mongotest.Name(t, db)
+	config := configuration(url + "#" + mongotest.Name(t, db))
+	config.Operations["ledger"] = idemconfig.Operation{Store: url + "#" + ledger, Guarantee: "exactly-once"}
+	registry, err := idemconfig.Open(t.Context(), config)
+	testenv.Must(t, err)
+
+	defer func() { testenv.Must(t, registry.Close(t.Context())) }()
+
+	errDeclined := errors.New("declined")
+
+	err = idem.Do(registry.Context(t.Context()), "pay-42", func(ctx context.Context) error {
+		testenv.Must(t, idem.Do(ctx, "debit-42", func(context.Context) error { return nil }, idem.Alias("ledger")))
+
+		return errDeclined
+	})
+	if !errors.Is(err, errDeclined) {
+		t.Errorf("got %v, want the function's error", err)
+	}
+
+	if got, err := db.Collection(ledger).CountDocuments(t.Context(), bson.M{}); err != nil || got != 0 {
+		t.Errorf("got %d records of the nested call, %v, want none", got, err)
+	}
+}
+
 func TestSkipMigrationCreatesNoCollection(t *testing.T) {
 	t.Parallel()
 
