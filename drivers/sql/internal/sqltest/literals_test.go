@@ -18,6 +18,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	mysqldialect "github.com/idem-go/idem/drivers/sql/internal/dialect/mysql"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/batch"
 	"github.com/idem-go/idem/internal/testenv"
@@ -175,6 +176,45 @@ func TestOutcomeIsStoredIfItsLiteralExceedsTheClientsPacketLimit(t *testing.T) {
 	if got := b.mustClaim(claimOf("export"), driver.DecisionCompleted); string(got.Outcome) != outcome {
 		t.Errorf("got %d bytes, want %d", len(got.Outcome), len(outcome))
 	}
+}
+
+// The client escapes every zero byte, which would double this outcome.
+func TestOutcomeThatAlmostFillsAPacketIsStoredWithInterpolateParams(t *testing.T) {
+	t.Parallel()
+	s := servers["mariadb"]
+	s.params = "&interpolateParams=true"
+	b := s.open(t)
+	var packet int
+	testenv.Must(t, b.db.Get(&packet, "SELECT @@max_allowed_packet"))
+	p, outcome := claimOf("export"), strings.Repeat("\x00", packet*6/10)
+	b.mustClaim(p, driver.DecisionClaimed)
+	b.mustComplete(p, outcome)
+	if got := b.mustClaim(claimOf("export"), driver.DecisionCompleted); string(got.Outcome) != outcome {
+		t.Errorf("got %d bytes, want %d", len(got.Outcome), len(outcome))
+	}
+}
+
+// Otherwise, a renewal would wait for the connection's next borrower, even a hung one.
+func TestResultCanBeReadWhileAnotherCallUsesItsConnection(t *testing.T) {
+	t.Parallel()
+	b := servers["mysql"].open(t)
+	db := b.db
+	db.SetMaxOpenConns(1)
+	conn, err := sqlconn.NewPool(sqlconn.Config{DB: db, Server: mysqldialect.Dialect.Server, Unprepared: true}).Borrow(t.Context())
+	testenv.Must(t, err)
+	res, err := conn.Statements(false).Exec(t.Context(), "INSERT INTO "+b.table+"_effects VALUES (LAST_INSERT_ID(?))", int64(7))
+	conn.Release()
+	testenv.Must(t, err)
+
+	next, err := db.Conn(t.Context())
+	testenv.Must(t, err)
+	defer next.Close()
+	testenv.Must(t, next.Raw(func(any) error {
+		if id, err := res.LastInsertId(); id != 7 || err != nil { // this hangs if it needs the connection
+			t.Errorf("got %d, %v; want 7", id, err)
+		}
+		return nil
+	}))
 }
 
 // Each statement that stays on the server keeps its database, and can lose its ID to another.
