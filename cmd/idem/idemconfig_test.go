@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemconfig"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // These tests of idemconfig are here because the root module has no YAML library.
@@ -48,5 +49,13 @@ func TestOperationsCanShareSettingsThroughAYAMLAnchor(t *testing.T) {
 	testenv.Must(t, yaml.Unmarshal([]byte("operations:\n  payments: &shared\n    retention: 7d\n  refunds:\n    <<: *shared\n    wait: 1s"), &config))
 	if got := config.Operations["refunds"]; got.Retention != "7d" || got.Wait != "1s" {
 		t.Errorf("got %+v, want both settings", got)
+	}
+}
+
+func TestProgramCanDumpAConfigurationThatHoldsAnOperation(t *testing.T) {
+	t.Parallel()
+	got, err := yaml.Marshal(map[string]*idem.Operation{"payments": stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce)})
+	if string(got) != "payments: {}\n" || err != nil {
+		t.Errorf("got %q and %v, want an empty operation", got, err)
 	}
 }

@@ -28,7 +28,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemtest"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemecho4"
@@ -135,7 +135,7 @@ func overRPC(newClient rpc) door {
 }
 
 // loggerOf returns the logger of op, so that a transport writes to the same log.
-func loggerOf(op *idem.Operation) *slog.Logger { return bridge.Of(op).Logger() }
+func loggerOf(op *idem.Operation) *slog.Logger { return core.Of(op).Logger() }
 
 func protection(must func(error), op *idem.Operation) middleware {
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(loggerOf(op)))

@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -220,7 +220,7 @@ func (p *nestingPlay) call(ctx context.Context, n *node) error {
 		return p.jobs[n.place](ctx, n.path)
 	case asAfterCommit:
 		return idem.AfterCommit(ctx, func(ctx context.Context) {
-			if _, err := bridge.OutgoingKey(ctx); err != nil {
+			if _, err := enlist.OutgoingKey(ctx); err != nil {
 				p.t.Errorf("%s: idem's client sends nothing after the commit: %v", n.path, err)
 			}
 		})

@@ -28,7 +28,7 @@ import (
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
@@ -253,7 +253,7 @@ func actAfterCommit(ctx context.Context, c *checkout) error {
 // acts once for each key.
 func sendWithPurpose(purpose string) contextUse {
 	return func(ctx context.Context, c *checkout) error {
-		key, err := bridge.OutgoingKey(idem.ContextWithPurpose(ctx, purpose))
+		key, err := enlist.OutgoingKey(idem.ContextWithPurpose(ctx, purpose))
 		if err != nil || c.providerKeys[key] {
 			return err
 		}

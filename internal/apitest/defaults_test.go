@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -331,7 +331,7 @@ func TestRefusalInACallOfLaterDoesNotEndThatCall(t *testing.T) {
 			if refusals.Load() == 2 { // the program has been corrected
 				ctx = idem.ContextWithPurpose(ctx, "broker")
 			}
-			key, err := bridge.OutgoingKey(ctx)
+			key, err := enlist.OutgoingKey(ctx)
 			if err != nil {
 				refusals.Add(1)
 				return idem.Permanent(err)
@@ -421,7 +421,7 @@ func TestRandomKeyIsAllowedOnlyAfterTheCommit(t *testing.T) {
 		op, _ := countingHazards(t, "orders", store, g)
 		var refusal error
 		testenv.Must(t, idem.Do(t.Context(), "order-7", func(ctx context.Context) error {
-			return idem.AfterCommit(ctx, func(ctx context.Context) { _, refusal = bridge.OutgoingKey(ctx) })
+			return idem.AfterCommit(ctx, func(ctx context.Context) { _, refusal = enlist.OutgoingKey(ctx) })
 		}, idem.On(op)))
 
 		if repeats := g == idem.AtLeastOnce; (refusal != nil) != repeats { // without a transaction, AfterCommit does not wait

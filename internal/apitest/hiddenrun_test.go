@@ -6,7 +6,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/operations"
@@ -36,7 +36,7 @@ func TestRoutersOwnContextIsRefusedWhereItIsUnsafe(t *testing.T) {
 	hook := func(ctx context.Context, _ *outbox) error { return idem.AfterCommit(ctx, func(context.Context) {}) }
 	request := func(purpose string) func(context.Context, *outbox) error {
 		return func(ctx context.Context, _ *outbox) error {
-			return testenv.ErrorOf(bridge.KeyOfRun(idem.ContextWithPurpose(ctx, purpose)))
+			return testenv.ErrorOf(enlist.OutgoingKey(idem.ContextWithPurpose(ctx, purpose)))
 		}
 	}
 

@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
@@ -34,7 +34,7 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 				return nil, invalid
 			}
 			if req.Spec().IsClient && len(req.Header().Values(header)) == 0 {
-				key, err := bridge.OutgoingKey(ctx)
+				key, err := enlist.OutgoingKey(ctx)
 				if err != nil {
 					return nil, err
 				}

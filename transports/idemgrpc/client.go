@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
@@ -36,7 +36,7 @@ func UnaryClientInterceptor(opts ...ClientOption) grpc.UnaryClientInterceptor {
 			return invalid
 		}
 		if md, _ := metadata.FromOutgoingContext(ctx); len(md.Get(entry)) == 0 {
-			key, err := bridge.OutgoingKey(ctx)
+			key, err := enlist.OutgoingKey(ctx)
 			if err != nil {
 				return err
 			}

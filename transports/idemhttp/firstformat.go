@@ -53,7 +53,7 @@ func (f *firstFormatRequestOption) fingerprint() idem.ExecuteOption {
 	return idem.WithFingerprintBytes(appendRawQueryAndBody(route, header, f.query, body))
 }
 
-// FirstFormatAddresses implements [bridge.FirstFormatOption].
+// FirstFormatAddresses implements [former.FirstFormatOption].
 func (f *firstFormatRequestOption) FirstFormatAddresses(present identity.Address) []identity.Address {
 	former := replaceOutermostScope(present, routeScopeName(f.method, cmp.Or(f.request.Pattern, f.path)))
 	addresses := []identity.Address{former}
@@ -77,7 +77,7 @@ type firstFormatRouteOption struct {
 	paths  []string
 }
 
-// FirstFormatAddresses implements [bridge.FirstFormatOption]. It returns two addresses per path,
+// FirstFormatAddresses implements [former.FirstFormatOption]. It returns two addresses per path,
 // because the route's pattern may have been either "/pay" or "POST /pay".
 func (f firstFormatRouteOption) FirstFormatAddresses(present identity.Address) (addresses []identity.Address) {
 	for _, path := range f.paths {

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/core"
 )
 
 // A response is lost if the handler hijacks the connection, or if a router's timeout overwrites
@@ -23,7 +23,7 @@ func isLost(res Response) bool { return res.Status < http.StatusOK }
 // response_omitted tells the client that its transaction committed, which only the commit mark can
 // prove.
 func (x *handlerRun) deferToCommitMark(placeholder Response) Response {
-	markIsExpected, markSuffices := bridge.Of(x.op).CommitMark(x)
+	markIsExpected, markSuffices := core.CommitMark(x)
 	switch {
 	case markSuffices:
 		// With nothing stored, the retry looks for the mark. Failing the run would do that too, but

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/bridge"
+	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -120,7 +120,7 @@ func newMiddleware(t *testing.T, s scenario, marks *ledger) func(http.Handler) h
 	}
 	op, err := idem.New("payments", newStore(t, marks), s.guarantee, opts...)
 	testenv.Must(t, err)
-	bridge.Of(op).SkipStoreCheck()
+	core.Of(op).SkipStoreCheck()
 
 	route := idemhttp.WithoutPrincipal()
 	if s.isWebhook {
