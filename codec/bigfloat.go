@@ -4,7 +4,7 @@ import (
 	"math/big"
 	"reflect"
 
-	"github.com/idem-go/idem/internal/shape"
+	"github.com/idem-go/idem/internal/value/shape"
 )
 
 // The text of a big.Float does not contain its precision, so it may be read as another number. Such

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/idem-go/idem/internal/shape"
+	"github.com/idem-go/idem/internal/value/shape"
 )
 
 // checker refuses types whose values would not survive encoding and decoding. Some, such as

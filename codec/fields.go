@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/idem-go/idem/internal/shape"
+	"github.com/idem-go/idem/internal/value/shape"
 )
 
 // storedField is a field of a struct, with the name under which it is stored.

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 var outcomeCases = []testCase{

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/steprecord"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
 )
 
 // lookupTimeout is how long a record's page waits for a search through other records, which on

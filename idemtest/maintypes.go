@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/idemtest/internal/versionfile"
-	"github.com/idem-go/idem/internal/outcome"
-	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/format/outcome"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
 // A program stores a type from its main package as main.Receipt, but go test gives that package an

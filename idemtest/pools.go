@@ -3,7 +3,7 @@ package idemtest
 import (
 	"slices"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // processSQL is what one process did through its watched pools, which come from [Process.DB] or

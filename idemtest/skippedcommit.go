@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/owner"
-	"github.com/idem-go/idem/internal/steprecord"
+	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
 )
 
 // This file finds a StepOn that one run committed and that the run which ended the call never

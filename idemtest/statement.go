@@ -5,8 +5,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest/internal/sqltext"
-	"github.com/idem-go/idem/internal/enlist"
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // statement is a SQL statement on a watched pool.

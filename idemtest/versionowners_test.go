@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/owner"
+	"github.com/idem-go/idem/internal/format/owner"
 )
 
 // Plain descriptions, holds, the doctor's owner, and the empty one have no shape that idemtest

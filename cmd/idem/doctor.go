@@ -13,7 +13,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/syntax"
+	"github.com/idem-go/idem/internal/base/syntax"
 )
 
 // maxClockSkew is how far the store's clock may differ from this machine's before doctor warns.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 const hexHelp = `A binary key or scope is printed in hexadecimal, such as hex:8e03. To select its record, pass that form and add --hex.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 const stepKeyHelp = `--purpose computes the key that Attempt.StepKey returns for that purpose. idem doesn't know what the function really

@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // crashPointEnvVar is the environment variable that tells a child process which point to crash at.

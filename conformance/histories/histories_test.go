@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/conformance/histories"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/leaks"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // requestTimeout limits how long one request may take. A rule's test has no overall limit, because

@@ -14,9 +14,9 @@ import (
 	"github.com/aws/smithy-go/middleware"
 
 	"github.com/idem-go/idem/conformance"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // Claim implements [driver.Driver]. It assumes that an unfamiliar key is new, and writes without

@@ -15,9 +15,9 @@ import (
 
 	"github.com/idem-go/idem"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 func TestCallsThatWriteOneItemDebitOnceAndNeverOverdraw(t *testing.T) {

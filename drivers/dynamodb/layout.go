@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // The table has two kinds of items, which testdata/layout1.json freezes:

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // Complete implements [driver.Driver].

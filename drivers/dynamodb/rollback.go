@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // A run that lost its hold can fail because of the duplicate that overtook it, for example on a

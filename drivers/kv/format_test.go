@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/kvmem"
 )

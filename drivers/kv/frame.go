@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

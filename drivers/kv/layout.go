@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // These are the keys that the driver writes to a backend. They never change, so that a newer driver

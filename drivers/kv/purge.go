@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // Purge implements [driver.Purger]. It reads the records whose index entries are due, plus a few

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/idem-go/idem/internal/parallel"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/parallel"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 const (

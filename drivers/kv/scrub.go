@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // scrubNextKeys repairs or deletes data that no index entry points to, which a crash or a very late

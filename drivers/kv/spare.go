@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 const maxSpareEntries = 256

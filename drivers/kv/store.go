@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/record"
-	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/driverkit/record"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // Store is a driver that keeps its records in a [Backend]. It's safe for concurrent use and doesn't

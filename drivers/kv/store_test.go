@@ -14,9 +14,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/kvmem"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 func TestNewSaysWhatIsWrong(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/idem-go/idem/internal/record"
-	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/driverkit/record"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // Unfinished implements [driver.Resumer]. It reads the scope's due index entries and cleans up any

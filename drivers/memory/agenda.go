@@ -5,7 +5,7 @@ import (
 	"container/heap"
 	"time"
 
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // agenda is a heap of one scope's entries, with the earliest ResumeAt at the root.

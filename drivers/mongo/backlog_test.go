@@ -16,7 +16,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
-	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/backlog"
 )

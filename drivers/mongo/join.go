@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // sessionLockTimeout limits the wait for other calls in the transaction, because one of them may be

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

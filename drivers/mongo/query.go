@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // The store makes its decisions in Go. It reads a record together with the server's clock, applies

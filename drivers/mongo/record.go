@@ -6,8 +6,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // layoutVersion is the version of a record's document layout.

@@ -14,8 +14,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/record"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 const commitTimeout = 30 * time.Second // longer than an election

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

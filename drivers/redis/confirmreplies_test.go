@@ -10,8 +10,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestClaimIsUndoneUnlessEveryWaitConfirmsIt(t *testing.T) {

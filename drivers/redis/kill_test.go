@@ -14,7 +14,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

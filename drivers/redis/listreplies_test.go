@@ -13,7 +13,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

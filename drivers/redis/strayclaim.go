@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/batch"
-	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/driverkit/batch"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // batchingClient is a [Client] that sends several callers' commands without their contexts. If a

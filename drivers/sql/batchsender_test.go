@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
-	"github.com/idem-go/idem/internal/batch"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 )
 
 func TestBatchWritesEachKeyOnceAndInOrder(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/scriptdb"

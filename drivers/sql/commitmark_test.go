@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

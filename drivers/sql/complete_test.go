@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // withNumber returns a copy of a staged record in which the number at index differs.

@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // localClaims tracks the ExactlyOnce calls that this store is running, so that their duplicates can

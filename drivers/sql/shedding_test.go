@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestCallThatWaitsAtTheGateStartsEveryKindOfBatch(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 )
 
 const deleteStrayClaimSQL = `DELETE FROM {table} WHERE scope = :scope AND id = :id AND state = {claimed} AND token = :token AND fence = :fence`

@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 // stubServer is a database that replies as a test tells it to. Unlike package scriptdb, it

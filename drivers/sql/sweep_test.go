@@ -12,8 +12,8 @@ import (
 
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 const sweepTime = 100

@@ -18,8 +18,8 @@ import (
 	idemkv "github.com/idem-go/idem/drivers/kv"
 	etcddriver "github.com/idem-go/idem/examples/etcd"
 	"github.com/idem-go/idem/examples/etcd/etcdtest"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // Three processes, whose clocks differ, call the same keys until the cluster has recovered.

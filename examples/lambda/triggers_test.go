@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 func TestMinimalConsumerSkipsDuplicatesAndKeepsBadMessages(t *testing.T) {

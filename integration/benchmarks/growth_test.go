@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 // BenchmarkFingerprintGrowth reports, as x-small, how many times longer a fingerprint takes if the

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 	"github.com/idem-go/idem/transports/idemmcp"

@@ -28,8 +28,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemtest"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/core"
-	"github.com/idem-go/idem/internal/errs"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemecho5"

@@ -15,9 +15,9 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // setUp is something ordinary that makes it harder to tell what a server is running.

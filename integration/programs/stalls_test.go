@@ -8,7 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 // slowInspector is a driver whose Inspect takes the given time.

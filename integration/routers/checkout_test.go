@@ -28,7 +28,7 @@ import (
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/dynamo"

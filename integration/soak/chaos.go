@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/conformance/faults"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 // share is the fraction of requests to a store that get a fault.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/format/outcome"
 )
 
 var (

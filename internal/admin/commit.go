@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/enlist"
-	"github.com/idem-go/idem/internal/traits"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // Under idem.WithOwnTransaction, a record's status doesn't show whether its function runs again. A

@@ -1,6 +1,6 @@
 package admin
 
-import "github.com/idem-go/idem/internal/outcome/envelope"
+import "github.com/idem-go/idem/internal/format/outcome/envelope"
 
 // If a handler's response is lost to a router's timeout or a hijacked connection, idemhttp stores a
 // 1xx status in its place. Such a key is completed, but its retries receive a 409 rather than

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 // Name identifies a key in readable form.

@@ -12,9 +12,9 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/identity"
-	"github.com/idem-go/idem/internal/outcome"
-	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/format/outcome"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/operations"

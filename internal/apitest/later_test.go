@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/spy"

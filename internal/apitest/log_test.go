@@ -13,8 +13,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/ratelog"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/ratelog"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/ratelog"
+	"github.com/idem-go/idem/internal/base/ratelog"
 )
 
 // Transports turn the call's error into an ordinary response, so only the operation's log can show

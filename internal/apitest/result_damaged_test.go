@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
 func TestReadingADamagedOutcomeAllocatesLittle(t *testing.T) { //nolint:paralleltest // it measures

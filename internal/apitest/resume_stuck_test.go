@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

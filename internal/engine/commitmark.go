@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 )
 
 // A call with Settings.OwnTransaction is an ordinary AtLeastOnce call with one more rule. Every run

@@ -12,9 +12,9 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestDuplicateAsksTheStoreIfTheFirstCallsErrorDoesNotApplyToIt(t *testing.T) {

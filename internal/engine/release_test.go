@@ -11,10 +11,10 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestKeyIsReleasedWhenTheStoreAnswersAgain(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv/spy"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 // refusing returns a hook that fails with err without sending the request.

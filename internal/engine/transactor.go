@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/engine/request"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // grantedTxClaim hands a granted claim from the driver's goroutine to the caller's. The driver

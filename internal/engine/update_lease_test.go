@@ -13,10 +13,10 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/wait"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
-	"github.com/idem-go/idem/internal/traits"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 const defaultLease = idem.DefaultLeaseTTL

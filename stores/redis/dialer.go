@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/idem-go/idem/internal/sockets"
+	"github.com/idem-go/idem/internal/driverkit/sockets"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )
 

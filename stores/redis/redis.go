@@ -21,8 +21,8 @@ import (
 	"github.com/redis/rueidis"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/stores"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
 )

@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 

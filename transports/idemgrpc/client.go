@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/identity"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 // Earlier releases stored requests in the "first format," which differs in three ways. The scope

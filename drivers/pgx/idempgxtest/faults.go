@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // A tracer can't return an error, so these functions arrange for pgx to run into one.

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // tracer reports each statement to the simulation. It's the only hook that pgx calls for every

@@ -12,7 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

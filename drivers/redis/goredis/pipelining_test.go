@@ -14,8 +14,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 var errServerDown = errors.New("the server is down")

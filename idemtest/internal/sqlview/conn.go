@@ -6,7 +6,7 @@ import (
 	"database/sql/driver"
 	"sync"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // conn is one of a view's connections. It borrows a real connection for its first statement, and

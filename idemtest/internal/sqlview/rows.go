@@ -7,7 +7,7 @@ import (
 	"io"
 	"reflect"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // rows is a query's complete result. Because it's read up front, a crash never finds the real

@@ -13,7 +13,7 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/idem-go/idem/internal/sqlsim"
+	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 )
 
 // Config describes a view.

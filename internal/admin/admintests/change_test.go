@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/outcome/envelope"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/outcome"
+	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

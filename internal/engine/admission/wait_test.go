@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/engine/admission"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // burstWait is how long a call waits in a burst if its deadline is 10*slow away. That leaves time

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 )
 
 // ledger stands in for the database of a handler that commits its own transaction. It has one key,

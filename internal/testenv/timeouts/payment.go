@@ -13,7 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/core"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 )

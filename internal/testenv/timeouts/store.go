@@ -7,8 +7,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 // store is the memory store with transactions that hold only the record. That's enough to see

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/sharedpool"
-	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/driverkit/sharedpool"
+	"github.com/idem-go/idem/internal/driverkit/sqldial"
 	"github.com/idem-go/idem/stores"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 // DefaultStopLimit is how long handlers may keep running after their consumer is stopped.

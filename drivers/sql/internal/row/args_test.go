@@ -6,7 +6,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/row/param"
-	rules "github.com/idem-go/idem/internal/record"
+	rules "github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // lifetime holds the arguments that decide how long a row lasts, in µs. nil means forever.

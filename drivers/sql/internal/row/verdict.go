@@ -2,7 +2,7 @@ package row
 
 import (
 	"github.com/idem-go/idem/driver"
-	rules "github.com/idem-go/idem/internal/record"
+	rules "github.com/idem-go/idem/internal/driverkit/record"
 )
 
 // Verdict is what an existing record means for a claim. It either holds the result to return, such

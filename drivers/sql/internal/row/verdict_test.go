@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	rules "github.com/idem-go/idem/internal/record"
+	rules "github.com/idem-go/idem/internal/driverkit/record"
 )
 
 func us(v int64) sql.NullInt64 { return sql.NullInt64{Int64: v, Valid: true} }

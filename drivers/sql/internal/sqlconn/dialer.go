@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/idem-go/idem/internal/sockets"
-	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/driverkit/sockets"
+	"github.com/idem-go/idem/internal/driverkit/sqldial"
 )
 
 // watchSockets alerts the watchdog whenever one of d's sockets waits too long for a reply, even to

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/idem-go/idem/internal/sockets"
-	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/driverkit/sockets"
+	"github.com/idem-go/idem/internal/driverkit/sqldial"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 // fakeServer is both a database server and its client's connector, for tests in a synctest bubble.

@@ -7,8 +7,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/idem-go/idem/internal/errs"
-	"github.com/idem-go/idem/internal/wait"
+	"github.com/idem-go/idem/internal/base/errs"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 // If a transaction's connection dies silently, the server keeps the transaction and its key's lock

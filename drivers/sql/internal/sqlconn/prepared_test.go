@@ -9,8 +9,8 @@ import (
 
 	"github.com/lib/pq"
 
-	"github.com/idem-go/idem/internal/sockets"
-	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/driverkit/sockets"
+	"github.com/idem-go/idem/internal/driverkit/sqldial"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/idem-go/idem/internal/sqldial"
+	"github.com/idem-go/idem/internal/base/wait"
+	"github.com/idem-go/idem/internal/driverkit/sqldial"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 type noServer struct{ sqldriver.Connector }

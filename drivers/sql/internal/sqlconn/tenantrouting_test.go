@@ -9,8 +9,8 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func newTenantRouting() *traits.TenantRouting {

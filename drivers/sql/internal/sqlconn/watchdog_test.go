@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 func TestDeadConnectionIsClosedAlongWithTheIdleOnes(t *testing.T) {

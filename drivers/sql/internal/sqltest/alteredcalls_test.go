@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

@@ -15,7 +15,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/sqlite"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
-	"github.com/idem-go/idem/internal/engine/resume"
+	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/allstores"
 	"github.com/idem-go/idem/internal/testenv/backlog"

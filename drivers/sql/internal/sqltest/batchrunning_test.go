@@ -16,10 +16,10 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/base/wait"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // rowsAfterRun returns every row, without the times that depend on the clock.

@@ -14,7 +14,7 @@ import (
 	"github.com/lib/pq"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/enlist"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/traits"
 )
 
 func TestCommitMarkIsNotSoughtInATransactionOfAnotherPool(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // impatient returns a context in which a request is checked after half a second of silence.

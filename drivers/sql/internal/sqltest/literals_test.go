@@ -20,7 +20,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	mysqldialect "github.com/idem-go/idem/drivers/sql/internal/dialect/mysql"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

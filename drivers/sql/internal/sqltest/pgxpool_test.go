@@ -21,8 +21,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // openPgxPool returns a pgxpool.Pool, and a sql.DB that borrows from it.

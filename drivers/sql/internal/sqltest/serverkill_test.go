@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 

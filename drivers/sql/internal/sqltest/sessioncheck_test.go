@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/wait"
 )
 
 // rewrite makes the proxy replace a text in one direction by another one of the same length.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/errs"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemmcp"

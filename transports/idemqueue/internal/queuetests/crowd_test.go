@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
-	"github.com/idem-go/idem/internal/traits"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 

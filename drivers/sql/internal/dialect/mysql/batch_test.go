@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
-	"github.com/idem-go/idem/internal/batch"
+	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv/scriptdb"
 )
 

@@ -1,0 +1,61 @@
+package wait_test
+
+import (
+	"context"
+	"errors"
+	"math"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem/internal/base/wait"
+)
+
+func TestPausesDoubleUpToTheLongest(t *testing.T) {
+	t.Parallel()
+
+	b := wait.Backoff{First: time.Second, Longest: 5 * time.Second}
+	for failures, want := range map[int]time.Duration{
+		-1: time.Second, 0: time.Second, 1: time.Second, 2: 2 * time.Second, 3: 4 * time.Second,
+		4: 5 * time.Second, 64: 5 * time.Second, math.MaxInt: 5 * time.Second,
+	} {
+		if got := b.After(failures); got != want {
+			t.Errorf("after %d failures: got %v, want %v", failures, got, want)
+		}
+		if got := b.Jittered(failures); got < want/2 || got > want*3/2 {
+			t.Errorf("after %d failures, with jitter: got %v, want %v to %v", failures, got, want/2, want*3/2)
+		}
+	}
+}
+
+func TestSleepEndsWithItsContext(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		began := time.Now()
+		first, second := wait.Sleep(ctx, time.Second), wait.Sleep(ctx, time.Hour)
+		if took := time.Since(began); !first || second || took != time.Minute {
+			t.Errorf("got %v and %v after %v, want true and false after a minute", first, second, took)
+		}
+	})
+}
+
+func TestRequestThatIgnoresItsContextIsAbandoned(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		never := make(chan int)
+		defer close(never)
+
+		began := time.Now()
+		_, err := wait.Request(ctx, func() (int, error) { return <-never, nil })
+		if took, want := time.Since(began), 1025*time.Millisecond; !errors.Is(err, context.DeadlineExceeded) || took != want {
+			t.Errorf("got %v after %v, want the error of the context after %v", err, took, want)
+		}
+	})
+}
