@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemkv "github.com/idem-go/idem/drivers/kv"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 func TestStoreThatAllowsForClockSkewGivesTheSameVerdicts(t *testing.T) {

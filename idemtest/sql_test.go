@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/sqlsim"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/failing"
+	"github.com/idem-go/idem/internal/testenv/fakes/failing"
 )
 
 // pointNames returns the points of statements that a process sends outside a transaction, if the

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 // useDynamoDB points the AWS SDK at the emulator, both in this process and in the commands that it

@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/lostresponse"
+	"github.com/idem-go/idem/internal/testenv/suites/lostresponse"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 

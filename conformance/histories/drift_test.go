@@ -6,9 +6,9 @@ import (
 
 	"github.com/idem-go/idem/conformance/internal/tiny"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/drift"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/suites/drift"
 )
 
 func TestStoresWithoutAServerAnswerAsTheRulesDo(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 // conflicting is a store that refuses a write while another one to the same key is in progress,

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 // lateReplica is a client whose reads go to a replica that has nothing, once the replica has

@@ -11,7 +11,7 @@ import (
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
 	"github.com/idem-go/idem/internal/base/wait"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 // slow is a correct backend whose writes take time. Like some servers for S3, it makes the loser of

@@ -16,7 +16,7 @@ import (
 	"github.com/idem-go/idem/conformance"
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 var (

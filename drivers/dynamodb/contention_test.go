@@ -17,7 +17,7 @@ import (
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 func TestCallsThatWriteOneItemDebitOnceAndNeverOverdraw(t *testing.T) {

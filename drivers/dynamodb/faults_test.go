@@ -13,8 +13,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/testenv/latecall"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
+	"github.com/idem-go/idem/internal/testenv/suites/latecall"
 )
 
 type faults = []dynamo.Fault

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 // reportOnlyLastReason hides the record's failed condition, because AWS doesn't promise to report

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 // During a long outage, the SDK exhausts its retry quota, stops retrying, and returns a different

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 // beginCallWithStep claims a key and a step, and returns their completions.

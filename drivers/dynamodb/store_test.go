@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/drift"
+	"github.com/idem-go/idem/internal/testenv/suites/drift"
 )
 
 func TestNewRejectsInvalidArguments(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/idem-go/idem"
 	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 const transferChild testenv.Child[transferTask] = "IDEM_TEST_TRANSFER"

@@ -5,7 +5,7 @@ import (
 
 	"github.com/idem-go/idem/conformance/kvtest"
 	idemkv "github.com/idem-go/idem/drivers/kv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 func TestConformance(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
-	"github.com/idem-go/idem/internal/testenv/latecall"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
+	"github.com/idem-go/idem/internal/testenv/suites/latecall"
 )
 
 func inBubbleForEachKind(t *testing.T, test func(t *testing.T, b *kvmem.Backend)) {

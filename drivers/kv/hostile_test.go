@@ -18,7 +18,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/record"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 var hostileRuns = flag.Int("hostile", 0, "how many runs with a hostile store to make for each kind of store; 0: a few")

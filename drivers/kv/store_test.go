@@ -16,7 +16,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
 
 func TestNewSaysWhatIsWrong(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
 	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/backlog"
+	"github.com/idem-go/idem/internal/testenv/suites/backlog"
 )
 
 // copyCalls adds n copies of each waiting call.

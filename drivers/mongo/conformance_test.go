@@ -18,7 +18,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/network"
+	"github.com/idem-go/idem/internal/testenv/servers/network"
 )
 
 func TestConformance(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines

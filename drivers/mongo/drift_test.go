@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/drift"
+	"github.com/idem-go/idem/internal/testenv/suites/drift"
 )
 
 func TestCommandsAndDocumentsAnswerAsTheRulesDo(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/storeclock"
+	"github.com/idem-go/idem/internal/testenv/servers/storeclock"
 )
 
 type opener func(tb testing.TB, url, table string) driver.Driver

@@ -13,7 +13,7 @@ import (
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/differential"
+	"github.com/idem-go/idem/internal/testenv/suites/differential"
 )
 
 func TestIdemPreventsWhateverAPlainTransactionPrevents(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/backlog"
+	"github.com/idem-go/idem/internal/testenv/suites/backlog"
 )
 
 // copyCalls adds n copies of each waiting call.

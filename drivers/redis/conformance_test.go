@@ -14,9 +14,9 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/network"
-	"github.com/idem-go/idem/internal/testenv/rediskeys"
-	"github.com/idem-go/idem/internal/testenv/storeclock"
+	"github.com/idem-go/idem/internal/testenv/servers/network"
+	"github.com/idem-go/idem/internal/testenv/servers/rediskeys"
+	"github.com/idem-go/idem/internal/testenv/servers/storeclock"
 )
 
 func TestConformance(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/redis/rueidis"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/testenv/latecall"
+	"github.com/idem-go/idem/internal/testenv/suites/latecall"
 )
 
 func TestLateRequestFreesNoRunningKey(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 // stateError is an error from PostgreSQL.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 func TestMigrationChangesNothingWithoutItsLock(t *testing.T) {

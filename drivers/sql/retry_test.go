@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 // scriptedDatabase returns a database whose pool replies from a script.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/idem-go/idem/examples/bank/db"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 func newOrder(ctx context.Context, path, key, from string, o order) *http.Request {

@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 )
 
 // crashInterval exceeds a payment's lease, because crashes that follow each other closely could

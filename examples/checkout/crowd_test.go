@@ -14,8 +14,8 @@ import (
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/bubbledb"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 var databases = []testenv.Name{testenv.SQLite, testenv.Postgres, testenv.MySQL, testenv.MariaDB}

@@ -7,7 +7,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 )
 
 // Shops have pending orders that sent this request. Stripe would charge a retry with another key

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 // Four customers choose the same six keys, and request i pays 2 to the power of i, so the total

@@ -19,8 +19,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 const paymentsTable = "CREATE TABLE payments (id BIGSERIAL PRIMARY KEY, amount BIGINT)"

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 // newTestCheckout returns a checkout whose only customer, ann, has the given balance.

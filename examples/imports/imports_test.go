@@ -17,7 +17,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/examples/imports"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 // A third of the cards are declined, and for another third, the provider's first reply is lost.

@@ -21,7 +21,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 )
 
 const address = "office@example.com"

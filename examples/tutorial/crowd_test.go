@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 func TestConcurrentPaymentsEachHaveOneRowAndOneEventOfTheirOwn(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/crowd"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
 )
 
 // Event i pays 2 to the power of i for one of three orders, so the total shows which events were

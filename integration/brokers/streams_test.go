@@ -9,7 +9,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemstreams"
 )

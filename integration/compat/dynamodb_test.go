@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 // dynamoDriver is what a place on DynamoDB has instead of the name of a SQL driver.

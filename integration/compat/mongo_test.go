@@ -10,7 +10,7 @@ import (
 
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
 // mongoDriver is what a place on MongoDB has instead of the name of a SQL driver.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
 // toolchains are the versions of Go on either side of the change that made json.RawMessage an

@@ -33,8 +33,8 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 func TestMain(m *testing.M) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
 // A commitEnding is a way in which a handler commits its enlisted transaction and leaves no result.

@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/failing"
+	"github.com/idem-go/idem/internal/testenv/fakes/failing"
 	"github.com/idem-go/idem/internal/testenv/leaks"
 	"github.com/idem-go/idem/transports/idemhttp"
 	"github.com/idem-go/idem/transports/idemqueue"

@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 )
 
 const day = 24 * time.Hour

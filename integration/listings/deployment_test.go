@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/testenv/forgetful"
+	"github.com/idem-go/idem/internal/testenv/fakes/forgetful"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 

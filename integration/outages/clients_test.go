@@ -27,7 +27,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/integration/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/stores"
 	_ "github.com/idem-go/idem/stores/mysql"
 	_ "github.com/idem-go/idem/stores/postgres"

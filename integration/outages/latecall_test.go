@@ -5,7 +5,7 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/latecall"
+	"github.com/idem-go/idem/internal/testenv/suites/latecall"
 )
 
 func TestFaultInAnyRequestOfALateCallAllowsNoRun(t *testing.T) {

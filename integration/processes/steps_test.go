@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
 func trips(d driver.Driver) (*idem.Operation, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/kvmem"
+	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 

@@ -23,7 +23,7 @@ import (
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
 var (

@@ -16,7 +16,7 @@ import (
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
 	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 

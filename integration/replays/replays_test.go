@@ -1,4 +1,4 @@
-// Package replays_test runs the suite in internal/replaytest with the codecs, transforms, and types
+// Package replays_test runs the suite in internal/testenv/suites/replaytest with the codecs, transforms, and types
 // of other modules.
 package replays_test
 
@@ -18,8 +18,8 @@ import (
 	"github.com/idem-go/idem/codec/protobuf"
 	"github.com/idem-go/idem/codec/zstd"
 	idemmongo "github.com/idem-go/idem/drivers/mongo"
-	"github.com/idem-go/idem/internal/replaytest"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/suites/replaytest"
 )
 
 // protoJSONCodec is a codec that a user might write. It takes only messages, but has no CheckType

@@ -19,7 +19,7 @@ import (
 	echo5 "github.com/labstack/echo/v5"
 	"github.com/valyala/fasthttp"
 
-	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemecho5"
 	"github.com/idem-go/idem/transports/idemfiber2"

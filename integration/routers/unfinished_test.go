@@ -8,7 +8,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemhttp"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/allstores"
-	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 

@@ -12,7 +12,7 @@ import (
 	echo5 "github.com/labstack/echo/v5"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 )
 
 func TestRoutersGenericWrapperIsRefusedBeforeTheHandlerRuns(t *testing.T) {

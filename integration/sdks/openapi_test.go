@@ -6,7 +6,7 @@ import (
 
 	ory "github.com/ory/client-go"
 
-	"github.com/idem-go/idem/internal/replaytest"
+	"github.com/idem-go/idem/internal/testenv/suites/replaytest"
 )
 
 // openapi-generator's nullable types keep their value, and whether it was set, in unexported

@@ -8,7 +8,7 @@ import (
 	"github.com/anthropics/anthropic-sdk-go"
 	"github.com/anthropics/anthropic-sdk-go/packages/param"
 
-	"github.com/idem-go/idem/internal/replaytest"
+	"github.com/idem-go/idem/internal/testenv/suites/replaytest"
 )
 
 func TestRequestThatIsStoredAsJSONIsSentUnchanged(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestFunctionStartsAfterASlowClaimOnlyWithEnoughOfItsLease(t *testing.T) {

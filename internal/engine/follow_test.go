@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestDuplicateAsksTheStoreIfTheFirstCallsErrorDoesNotApplyToIt(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine/lease"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestLeaseIsRenewedWhileTheFunctionRuns(t *testing.T) {

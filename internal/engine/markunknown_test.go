@@ -7,7 +7,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestGivingUpMakesTheOutcomeUnknownWithoutFeatureCorrect(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 const defaultLease = idem.DefaultLeaseTTL

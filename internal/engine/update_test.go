@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestOutcomeIsReportedAsNotRecordedOnlyIfTheStoreFailsForTooLong(t *testing.T) {

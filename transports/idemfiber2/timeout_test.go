@@ -13,7 +13,7 @@ import (
 	"github.com/gofiber/fiber/v2/middleware/timeout"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/timeouts"
+	"github.com/idem-go/idem/internal/testenv/suites/timeouts"
 	"github.com/idem-go/idem/transports/idemfiber2"
 )
 

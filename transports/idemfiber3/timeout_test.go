@@ -19,7 +19,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/timeouts"
+	"github.com/idem-go/idem/internal/testenv/suites/timeouts"
 	"github.com/idem-go/idem/transports/idemfiber3"
 )
 

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/rules"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 )
 
 // TestRules checks the rules in memory, and internal/httptests repeats them on each database.

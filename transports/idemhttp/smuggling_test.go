@@ -14,8 +14,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/rules"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/testenv/suites/rules"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 

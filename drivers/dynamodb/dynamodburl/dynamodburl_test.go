@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemconfig"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/dynamo"
+	"github.com/idem-go/idem/internal/testenv/servers/dynamo"
 	"github.com/idem-go/idem/stores"
 )
 

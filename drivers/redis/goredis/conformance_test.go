@@ -15,8 +15,8 @@ import (
 	idemredis "github.com/idem-go/idem/drivers/redis"
 	idemgoredis "github.com/idem-go/idem/drivers/redis/goredis"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/network"
-	"github.com/idem-go/idem/internal/testenv/storeclock"
+	"github.com/idem-go/idem/internal/testenv/servers/network"
+	"github.com/idem-go/idem/internal/testenv/servers/storeclock"
 )
 
 func TestConformance(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	echo5 "github.com/labstack/echo/v5"
 	echo5middleware "github.com/labstack/echo/v5/middleware"
 
-	"github.com/idem-go/idem/internal/testenv/timeouts"
+	"github.com/idem-go/idem/internal/testenv/suites/timeouts"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemecho5"
 	"github.com/idem-go/idem/transports/idemgin"

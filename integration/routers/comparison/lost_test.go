@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
-	"github.com/idem-go/idem/internal/testenv/timeouts"
+	"github.com/idem-go/idem/internal/testenv/suites/timeouts"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemgin"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/spy"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemecho4"
 	"github.com/idem-go/idem/transports/idemecho5"

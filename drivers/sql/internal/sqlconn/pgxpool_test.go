@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The tests that need pgx itself are in ../sqltest, or every user of the driver would download it.
+// The tests that need pgx itself are in ../tests, or every user of the driver would download it.
 
 // fakePgxPool has the methods of pgxpool.Pool and pgxpool.Stat that the store calls.
 type fakePgxPool struct {

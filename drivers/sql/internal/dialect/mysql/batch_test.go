@@ -12,7 +12,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/internal/driverkit/batch"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 // These are plausible times in µs, which an AUTO_INCREMENT value is not.

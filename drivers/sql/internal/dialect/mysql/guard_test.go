@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 func TestFunctionWroteAfterARollbackUnlessItsErrorIsStillTheLastOne(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 func borrow(t *testing.T, db *scriptdb.DB) *sqlconn.Conn {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/scriptdb"
+	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
 
 func TestGuardWithTriggersReportsEachFailedStatement(t *testing.T) {

@@ -1,0 +1,274 @@
+package tests_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// sweptKinds has the purge_at of each kind of row that has been due since 1970. A sweep deletes a
+// link or a reminder that names no key.
+var sweptKinds = map[string]int64{"records": 0, "steps": 4e18, "tombstones": 5e18}
+
+// sweepsToLookBack is the number of sweeps of which one begins with the earliest row.
+const sweepsToLookBack = 64
+
+// due inserts n rows of a kind that were due long ago, each at another time.
+func (b *testStore) due(s server, kind string, n int) {
+	b.t.Helper()
+	b.expired(s, n)
+	number := "CAST(convert_from(id, 'UTF8') AS bigint)"
+	if s.isMySQL() {
+		number = "CAST(id AS SIGNED)"
+	}
+	b.db.MustExec(fmt.Sprintf("UPDATE %s SET scope = '0:,0:,', purge_at = %d + %s WHERE scope = 'purged'", b.table, sweptKinds[kind], number))
+}
+
+func (b *testStore) dueRows() (n int) {
+	b.t.Helper()
+	testenv.Must(b.t, b.db.Get(&n, "SELECT count(*) FROM "+b.table+" WHERE scope = '0:,0:,'"))
+	return n
+}
+
+// sweepTrial is one run of a test that counts what sweeps delete.
+type sweepTrial struct {
+	t        *testing.T
+	failures []string
+	stalled  bool // a claim has taken so long that sweeps may have paused
+}
+
+// trySweeps runs a test. If it fails after the machine has stalled, it runs it again, up to ten
+// times.
+func trySweeps(t *testing.T, test func(*sweepTrial)) {
+	t.Helper()
+	for try := 1; ; try++ {
+		trial := &sweepTrial{t: t}
+		test(trial)
+		if trial.failures == nil || !trial.stalled || try == 10 {
+			for _, failure := range trial.failures {
+				t.Errorf("in run %d: %s", try, failure)
+			}
+			return
+		}
+	}
+}
+
+func (r *sweepTrial) failf(format string, args ...any) {
+	r.failures = append(r.failures, fmt.Sprintf(format, args...))
+}
+
+// claimNew claims n new keys.
+func (r *sweepTrial) claimNew(store *idemsql.Store, n int) {
+	r.t.Helper()
+	for range n {
+		began := time.Now()
+		_, err := store.Claim(r.t.Context(), claimOf(newID()))
+		testenv.Must(r.t, err)
+		r.stalled = r.stalled || time.Since(began) >= time.Second
+	}
+}
+
+func TestSweepsBeginWhereTheLastOneEndedAndStillFindEarlierRows(t *testing.T) {
+	t.Parallel()
+	testenv.SkipUnlessMore(t, "it fills a large table")
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		for kind := range sweptKinds {
+			trySweeps(t, func(trial *sweepTrial) {
+				b := s.open(t, idemsql.WithSweep(1))
+				trial.claimNew(b.Store, 1)
+				b.due(s, kind, 10)
+
+				trial.claimNew(b.Store, 1)
+				if n := b.dueRows(); n != 10 {
+					trial.failf("%s: the second sweep has left %d rows that were due before the first, want all 10", kind, n)
+				}
+				trial.claimNew(b.Store, sweepsToLookBack+5)
+				if n := b.dueRows(); n != 0 {
+					trial.failf("%s: %d rows are left, want none", kind, n)
+				}
+			})
+		}
+	})
+}
+
+func TestLockedRecordIsDeletedByALaterSweep(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		trySweeps(t, func(trial *sweepTrial) {
+			b := s.open(t, idemsql.WithSweep(1))
+			b.due(s, "records", 5)
+			tx := b.db.MustBegin()
+			defer func() { _ = tx.Rollback() }()
+			tx.MustExec("UPDATE " + b.table + " SET attempt = 2 WHERE scope = '0:,0:,' AND id = '1'")
+
+			trial.claimNew(b.Store, 5)
+			if n := b.dueRows(); n != 1 {
+				trial.failf("%d records are left, want the locked one", n)
+			}
+			testenv.Must(t, tx.Rollback())
+			trial.claimNew(b.Store, sweepsToLookBack)
+			if n := b.dueRows(); n != 0 {
+				trial.failf("%d records are left after the lock, want none", n)
+			}
+		})
+	})
+}
+
+func TestSweepsDoNotRereadDeletedRowsDuringABackup(t *testing.T) {
+	t.Parallel()
+	const deleted, sweeps = 2000, 20
+	s := servers["postgres/pgx"]
+	for kind := range sweptKinds {
+		for name, backlog := range map[string]int{"nothing due": 0, "behind": 100} {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				trySweeps(t, func(trial *sweepTrial) {
+					b := s.open(t, idemsql.WithSweep(1))
+					b.db.SetMaxOpenConns(1) // its session counts all reads
+					b.due(s, kind, deleted+backlog)
+					backup, err := s.openTable(t, b.path, b.table).db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead})
+					testenv.Must(t, err)
+					defer func() { _ = backup.Rollback() }()
+					_, err = backup.ExecContext(t.Context(), "SELECT 1")
+					testenv.Must(t, err)
+					b.db.MustExec("DELETE FROM "+b.table+" WHERE purge_at <= $1", sweptKinds[kind]+deleted)
+					b.db.MustExec("SET enable_seqscan = off") // as in a large table
+
+					trial.claimNew(b.Store, 1)
+					before := b.purgeEntriesRead()
+					trial.claimNew(b.Store, sweeps)
+					if read := b.purgeEntriesRead() - before; read >= sweeps*deleted/4 {
+						trial.failf("%d sweeps have read %d entries of the index, want far fewer than the %d deleted ones each", sweeps, read, deleted)
+					}
+					if got, want := b.dueRows(), max(backlog-2*(sweeps+1), 0); got != want {
+						trial.failf("%d rows are due, want %d", got, want)
+					}
+				})
+			})
+		}
+	}
+}
+
+func (b *testStore) purgeEntriesRead() (n int) {
+	b.t.Helper()
+	if _, err := b.db.Exec("SELECT pg_stat_force_next_flush()"); err != nil {
+		b.t.Skipf("counting needs PostgreSQL 15: %v", err)
+	}
+	testenv.Must(b.t, b.db.Get(&n, "SELECT idx_tup_read FROM pg_stat_user_indexes WHERE indexrelname = $1", b.table+"_purge"))
+	return n
+}
+
+// tenantHook looks for a tenant in the context of each statement.
+type tenantHook struct{}
+
+func (h tenantHook) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
+	_ = ctx.Value(h)
+	return ctx
+}
+
+func (tenantHook) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
+
+func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
+	t.Parallel()
+	s := servers["postgres/pgx"]
+	trySweeps(t, func(trial *sweepTrial) {
+		b := s.open(t)
+		config, err := pgx.ParseConfig(b.path)
+		testenv.Must(t, err)
+		config.Tracer = tenantHook{}
+		db := stdlib.OpenDB(*config)
+		defer db.Close()
+		store, err := idemsql.New(t.Context(), db, idemsql.WithTable(b.table), idemsql.WithSweep(1))
+		testenv.Must(t, err)
+
+		trial.claimNew(store, 1)
+		b.due(s, "records", 2)
+		trial.claimNew(store, 1)
+		if n := b.dueRows(); n != 0 {
+			trial.failf("%d records are left, want none", n)
+		}
+	})
+}
+
+// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts
+// them. They poll for the test's lock, because the store would stop a statement that waits for one.
+// The server releases that lock even if the test times out or is killed, when no cleanup runs.
+func (b *testStore) holdDeletions(t *testing.T) (count func() int) {
+	t.Helper()
+	b.db.MustExec(strings.ReplaceAll(`
+		CREATE SEQUENCE {table}_deletions;
+		CREATE FUNCTION {table}_hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+			PERFORM nextval('{table}_deletions');
+			WHILE NOT pg_try_advisory_xact_lock_shared(hashtext('{table}'), 0) LOOP PERFORM pg_sleep(0.05); END LOOP;
+			RETURN NULL;
+		END $$;
+		CREATE TRIGGER hold BEFORE DELETE ON {table} FOR EACH STATEMENT EXECUTE FUNCTION {table}_hold()`, "{table}", b.table))
+	holder := b.db.MustBegin()
+	t.Cleanup(func() {
+		_ = holder.Rollback()
+		b.db.MustExec("DROP FUNCTION " + b.table + "_hold CASCADE; DROP SEQUENCE " + b.table + "_deletions")
+	})
+	holder.MustExec("SELECT pg_advisory_xact_lock(hashtext('" + b.table + "'), 0)")
+
+	return func() (n int) {
+		testenv.Must(t, b.db.Get(&n, "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM "+b.table+"_deletions"))
+		return n
+	}
+}
+
+func TestSlowSweepsLeaveHalfOfThePoolAndThenPause(t *testing.T) {
+	t.Parallel()
+	for name, patience := range map[string]time.Duration{"callers wait": time.Hour, "callers leave": 200 * time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := servers["postgres"]
+			b := s.open(t)
+			b.due(s, "records", 1)
+			deletions := b.holdDeletions(t)
+			sweeping := s.openTable(t, b.path, b.table, idemsql.WithSweep(1))
+			sweeping.db.SetMaxOpenConns(4)
+			var log testenv.Log
+			stores.Operation(t, "payments", sweeping.Store, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
+
+			var callers sync.WaitGroup
+			for range 8 {
+				callers.Go(func() {
+					for end := time.Now().Add(time.Minute); len(log.Lines("has taken more than a second", "sweeps pause")) == 0 && time.Now().Before(end); {
+						ctx, cancel := context.WithTimeout(t.Context(), min(patience, time.Until(end)))
+						_, _ = sweeping.Claim(ctx, claimOf(newID())) // it fails if the caller leaves
+						cancel()
+						time.Sleep(10 * time.Millisecond)
+					}
+				})
+			}
+			callers.Wait()
+
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			for range 10 {
+				res, err := sweeping.Claim(ctx, claimOf(newID()))
+				if err != nil || res.Decision != driver.DecisionClaimed {
+					t.Fatalf("with %d slow sweeps, a claim returned %v, %v", deletions(), res.Decision, err)
+				}
+			}
+			if n, lines := deletions(), log.Lines("has taken more than a second", "sweeps pause"); n > 2 || len(lines) != 1 {
+				t.Errorf("%d slow sweeps have begun, and the log has %q; want at most 2, and one warning", n, lines)
+			}
+		})
+	}
+}
