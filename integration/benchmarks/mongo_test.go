@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/integration/mongotest"
+	"github.com/idem-go/idem/integration/internal/mongotest"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/integration/production"
+	"github.com/idem-go/idem/integration/internal/production"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )

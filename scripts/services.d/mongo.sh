@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # MongoDB: a replica set of one member, one of three members, and two shards behind two routers. The program
-# integration/mongocluster/serve runs all servers of a group.
+# integration/internal/mongocluster/serve runs all servers of a group.
 #
 # Debian has no MongoDB. The programs come from the PATH, or else from conda-forge if micromamba is installed.
 # IDEM_MONGO_VERSION=8.0.23 selects a version of conda-forge or of the Docker image.
@@ -31,7 +31,7 @@ mongo_group_install() { # NAME PROGRAM
   program=$(dirname "$(mongod_path)")/$2
   if [[ $program == "$programs"/* ]]; then conda_forge "$1" mongodb "$mongo_version"; fi
   "${as_user[@]}" test -x "$program" || cannot "$1" "$program is missing, or the user of the servers may not run it"
-  mongo_build "$programs/mongocluster" || cannot "$1" "integration/mongocluster/serve cannot be built"
+  mongo_build "$programs/mongocluster" || cannot "$1" "integration/internal/mongocluster/serve cannot be built"
 }
 
 # The file is replaced in one step, because another group may be starting it.

@@ -46,21 +46,21 @@ var parts = []part{
 		folders: []string{"drivers/pgx", "drivers/redis"},
 	},
 	{name: "mongo", servers: with(with(usualServers, "dynamodb"), mongoServers...), folders: []string{"drivers/mongo", "cmd"}},
-	{name: "mongo-failovers", servers: mongoServers, folders: []string{"integration/mongodb"}},
-	{name: "dynamodb", servers: with(usualServers, "dynamodb", "mongo"), folders: []string{"drivers/dynamodb", "integration/dynamodb"}},
+	{name: "mongo-failovers", servers: mongoServers, folders: []string{"integration/stores/mongodb"}},
+	{name: "dynamodb", servers: with(usualServers, "dynamodb", "mongo"), folders: []string{"drivers/dynamodb", "integration/stores/dynamodb"}},
 	{name: "transports", servers: with(usualServers, "rabbitmq", "dynamodb"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),
-		folders: []string{"integration/outages", "integration/processes", "integration/soak", "integration/topologies"},
+		folders: []string{"integration/faults/outages", "integration/faults/processes", "integration/faults/soak", "integration/stores/topologies"},
 	},
 	{
 		name: "programs", servers: with(usualServers, "pgbouncer", "mongo"),
-		folders: []string{"integration/programs", "conformance/histories"}, skip: "^(TestProgramsOnMongo|TestRecoveryPrograms)$",
+		folders: []string{"integration/faults/programs", "conformance/histories"}, skip: "^(TestProgramsOnMongo|TestRecoveryPrograms)$",
 	},
-	{name: "programs-mongo", servers: mongoServers, folders: []string{"integration/programs"}, run: "^TestProgramsOnMongo$"},
+	{name: "programs-mongo", servers: mongoServers, folders: []string{"integration/faults/programs"}, run: "^TestProgramsOnMongo$"},
 	{
 		name: "programs-recovery", servers: with(usualServers, mongoServers...),
-		folders: []string{"integration/programs"}, run: "^TestRecoveryPrograms$",
+		folders: []string{"integration/faults/programs"}, run: "^TestRecoveryPrograms$",
 	},
 	// With more at once, building the previous release would starve the tests that hold short leases.
 	{name: "compat", servers: with(usualServers, "mongo", "dynamodb"), folders: []string{"integration/compat"}, parallel: 8},

@@ -1,4 +1,4 @@
-// Package anthropic stands in for the SDK, which is slow to compile. integration/sdks runs the manual's code with the real one.
+// Package anthropic stands in for the SDK, which is slow to compile. integration/results/sdks runs the manual's code with the real one.
 package anthropic
 
 type Message struct{}
