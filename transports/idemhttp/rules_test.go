@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/suites/rules"
 )
 
-// TestRules checks the rules in memory, and internal/httptests repeats them on each database.
+// TestRules checks the rules in memory, and internal/tests repeats them on each database.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	for _, g := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
