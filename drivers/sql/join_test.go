@@ -292,7 +292,6 @@ func TestJoiningNoTransactionPanicsWithAdvice(t *testing.T) {
 	for name, join := range map[string]func(){
 		"Join":                       func() { s.Join(t.Context(), nil) },
 		"Join with an empty sqlx.Tx": func() { s.Join(t.Context(), new(sqlx.Tx)) },
-		"JoinNative":                 func() { s.JoinNative(t.Context(), nil) },
 		"Enlist":                     func() { _, _ = s.Enlist(t.Context(), nil) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -7,17 +7,18 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 )
 
 // otherClientsTx is a transaction that database/sql didn't begin.
-type otherClientsTx struct{ NativeTx }
+type otherClientsTx struct{ nativesql.Tx }
 
 func TestJoinRecognizesItsTransactionAmongThoseOfAnyClient(t *testing.T) {
 	t.Parallel()
-	standard := func(tx *sql.Tx) NativeTx { return sqlconn.StandardTx{Tx: &sqlx.Tx{Tx: tx}} }
+	standard := func(tx *sql.Tx) nativesql.Tx { return sqlconn.StandardTx{Tx: &sqlx.Tx{Tx: tx}} }
 	first, second, native := new(sql.Tx), new(sql.Tx), new(otherClientsTx)
 	for name, row := range map[string]struct {
-		joined, next NativeTx
+		joined, next nativesql.Tx
 		want         bool
 	}{
 		"the same sql.Tx, wrapped twice": {standard(first), standard(first), true},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -60,7 +61,7 @@ func TestNativeTransactionHoldsNoConnectionOfDatabaseSQL(t *testing.T) {
 			if inUse := s.DB().Stats().InUse; inUse != 0 {
 				t.Errorf("database/sql has %d connections in use, want none", inUse)
 			}
-			if _, ok := Native(ctx); !ok {
+			if _, ok := nativesql.TxIn(ctx); !ok {
 				t.Error("Native found no transaction")
 			}
 			return nil
@@ -120,13 +121,20 @@ func TestStoresShareTransactionsOnlyIfTheirNativePoolsAreEqual(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pool := new(stagedNativePool)
 		s := pool.newStore(t, pool, nil)
-		sibling := newStagedStore(t, PostgreSQL, nil, WithNativePool(pool))
-		stranger := newStagedStore(t, PostgreSQL, nil, WithNativePool(new(stagedNativePool)))
+		sibling := newStagedStore(t, PostgreSQL, nil, withNativePool(pool))
+		stranger := newStagedStore(t, PostgreSQL, nil, withNativePool(new(stagedNativePool)))
 		stranger.db.pool.handle = s.DB()
 
-		tx := txFromContext(s.JoinNative(t.Context(), stagedNativeTx{}), driver.TransactionKey{})
+		tx := txFromContext(s.joinTx(t.Context(), stagedNativeTx{}), driver.TransactionKey{})
 		if !tx.JoinedBy(sibling.Store) || tx.JoinedBy(stranger.Store) {
 			t.Errorf("the same pool joins: %t, and another pool joins: %t", tx.JoinedBy(sibling.Store), tx.JoinedBy(stranger.Store))
 		}
+	})
+}
+
+func withNativePool(pool nativesql.Pool) Option {
+	return optionFunc(func(c *config) error {
+		c.nativePool = pool
+		return nil
 	})
 }

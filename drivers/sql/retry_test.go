@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/scriptdb"
 )
@@ -98,7 +99,7 @@ func TestWriteGivesUpWaitingForTheOnlyWriter(t *testing.T) {
 
 // deadlockedTx fails each query.
 type deadlockedTx struct {
-	NativeTx
+	nativesql.Tx
 
 	queries int
 }

@@ -3,19 +3,21 @@ package idemsql
 import (
 	"context"
 	"testing"
+
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 )
 
 // txCancelledBeforeRollback cancels its context at the last moment, so that database/sql may roll
 // back in the background.
 type txCancelledBeforeRollback struct {
-	NativeTx
+	nativesql.Tx
 
 	cancel func()
 }
 
 func (tx txCancelledBeforeRollback) Rollback(ctx context.Context) error {
 	tx.cancel()
-	return tx.NativeTx.Rollback(ctx)
+	return tx.Tx.Rollback(ctx)
 }
 
 func TestConnectionIsDiscardedIfItsTransactionIsCancelledJustBeforeTheRollback(t *testing.T) {
@@ -31,7 +33,7 @@ func TestConnectionIsDiscardedIfItsTransactionIsCancelledJustBeforeTheRollback(t
 			t.Fatal(err)
 		}
 		if cancelled {
-			owned.tx = txCancelledBeforeRollback{NativeTx: owned.tx, cancel: owned.conn.Cancel}
+			owned.tx = txCancelledBeforeRollback{Tx: owned.tx, cancel: owned.conn.Cancel}
 		}
 		owned.end()
 		if discarded := owned.conn.Discarded(); discarded != cancelled {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -195,14 +196,14 @@ func TestBeginFailsIfItsCallerGaveUpInTheMeantime(t *testing.T) {
 
 // rollbackSpy shows the context of its rollback, which database/sql ignores.
 type rollbackSpy struct {
-	NativeTx
+	nativesql.Tx
 
 	store *stagedStore
 }
 
 func (tx rollbackSpy) Rollback(ctx context.Context) error {
 	tx.store.replyTo(ctx, "rollback")
-	return tx.NativeTx.Rollback(ctx)
+	return tx.Tx.Rollback(ctx)
 }
 
 // Each timeout that keeps running holds on to its call's memory.

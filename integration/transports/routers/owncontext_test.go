@@ -80,9 +80,6 @@ var contextUses = map[string]struct {
 	"idemsql.Tx": {sqlRoute, func(ctx context.Context, _ *checkout) error {
 		return errorUnlessFound(idemsql.Tx(ctx))
 	}, noEffect, refusal},
-	"idemsql.Native": {pgxRoute, func(ctx context.Context, _ *checkout) error {
-		return errorUnlessFound(idemsql.Native(ctx))
-	}, noEffect, refusal},
 	"idemsql.InTx": {sqlRoute, func(ctx context.Context, _ *checkout) error {
 		return testenv.ErrorOf(idemsql.InTx(func(context.Context, *sqlx.Tx) (int, error) { return 0, nil })(ctx))
 	}, noEffect, refusal},

@@ -173,7 +173,7 @@ func TestCallReportsAnyRequestThatFailsAndReturnsItsConnection(t *testing.T) {
 			}
 			opts := slices.Clip(b.opts)
 			if c.native {
-				opts = append(opts, idemsql.WithNativePool(lendingPool{onlyBegins{db}}))
+				opts = append(opts, withNativePool(lendingPool{onlyBegins{db}}))
 			}
 			store, err := idemsql.New(t.Context(), db, opts...)
 			testenv.Must(t, err)

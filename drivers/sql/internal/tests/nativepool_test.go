@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -19,7 +20,7 @@ import (
 // leave out.
 type lendingPool struct{ onlyBegins }
 
-func (p lendingPool) Lend(ctx context.Context) (conn idemsql.NativePool, release, detach func(), err error) {
+func (p lendingPool) Lend(ctx context.Context) (conn nativesql.Pool, release, detach func(), err error) {
 	c, err := p.db.Connx(ctx)
 	if err != nil {
 		return nil, nil, nil, err
@@ -33,7 +34,7 @@ type lentConn struct{ conn *sqlx.Conn }
 
 func (lentConn) Stats() sql.DBStats { return sql.DBStats{} }
 
-func (c lentConn) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+func (c lentConn) Begin(ctx context.Context, o *sql.TxOptions) (nativesql.Tx, error) {
 	tx, err := c.conn.BeginTxx(ctx, o)
 	if err != nil {
 		return nil, err
@@ -82,7 +83,7 @@ func TestOutcomeIsCommittedWithItsWritesOnANativePool(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
 	home := s.open(t)
-	b := s.openTable(t, home.path, home.table, idemsql.WithNativePool(lendingPool{onlyBegins{home.db}}))
+	b := s.openTable(t, home.path, home.table, withNativePool(lendingPool{onlyBegins{home.db}}))
 	errDeclined := errors.New("declined")
 
 	type call struct {
@@ -118,7 +119,7 @@ func TestOutcomeIsCommittedWithItsWritesOnANativePool(t *testing.T) {
 		p := claimOf(newID())
 		state := call{completion: completionOf(p, "paid")}
 		res, err := b.Transact(t.Context(), driver.TransactParams{Claim: p}, func(ctx context.Context, _ driver.ClaimResult) (driver.CompleteParams, error) {
-			native, _ := idemsql.Native(ctx)
+			native, _ := nativesql.TxIn(ctx)
 			state.tx = native.(*pipeliningTx)
 			state.tx.Tx.MustExec("INSERT INTO "+b.table+"_effects VALUES ($1)", p.Key.ID)
 			c.function(&state)
@@ -148,16 +149,26 @@ func TestNativeFindsNoTransactionOfDatabaseSQL(t *testing.T) {
 	tx := b.db.MustBegin()
 	defer func() { _ = tx.Rollback() }()
 	for name, ctx := range map[string]context.Context{"no transaction": t.Context(), "a joined one": b.Join(t.Context(), tx)} {
-		if got, ok := idemsql.Native(ctx); ok {
+		if got, ok := nativesql.TxIn(ctx); ok {
 			t.Errorf("%s: got %v, want none", name, got)
 		}
 	}
 }
 
-func TestNativePoolIsRefusedIfItIsNilOrNotForPostgreSQL(t *testing.T) {
+func TestNativePoolIsRefusedIfItIsNotForPostgreSQL(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	for message, pool := range map[string]idemsql.NativePool{"must not be nil": nil, "requires PostgreSQL": onlyBegins{b.db}} {
-		testenv.WantMessage(t, testenv.ErrorOf(idemsql.New(t.Context(), b.db, idemsql.WithNativePool(pool))), message)
-	}
+	testenv.WantMessage(t, testenv.ErrorOf(idemsql.New(t.Context(), b.db, withNativePool(onlyBegins{b.db}))), "requires PostgreSQL")
+}
+
+type nativePoolOption struct {
+	idemsql.Option
+
+	pool nativesql.Pool
+}
+
+func (o nativePoolOption) NativePool() nativesql.Pool { return o.pool }
+
+func withNativePool(pool nativesql.Pool) idemsql.Option {
+	return nativePoolOption{Option: idemsql.WithSweep(idemsql.DefaultSweep), pool: pool}
 }

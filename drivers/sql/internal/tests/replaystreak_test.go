@@ -20,6 +20,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
+	"github.com/idem-go/idem/internal/driverkit/nativesql"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/suites/drift"
@@ -282,13 +283,13 @@ func TestTimeoutOfTheReadOfASeriesEndsTheCall(t *testing.T) {
 	}
 }
 
-// onlyBegins is the least that a NativePool has to be. It lends no connection on which a series
+// onlyBegins is the least that a nativesql.Pool has to be. It lends no connection on which a series
 // could read.
 type onlyBegins struct{ db *sqlx.DB }
 
 func (p onlyBegins) Stats() sql.DBStats { return p.db.Stats() }
 
-func (p onlyBegins) Begin(ctx context.Context, o *sql.TxOptions) (idemsql.NativeTx, error) {
+func (p onlyBegins) Begin(ctx context.Context, o *sql.TxOptions) (nativesql.Tx, error) {
 	tx, err := p.db.BeginTxx(ctx, o)
 	return struct{ sqlconn.StandardTx }{sqlconn.StandardTx{Tx: tx}}, err
 }
@@ -297,7 +298,7 @@ func TestSeriesOnANativePoolThatOnlyBeginsTransactions(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
 	home := s.open(t)
-	b := s.openTable(t, home.path, home.table, idemsql.WithNativePool(onlyBegins{home.db}), idemsql.WithPassiveHooks())
+	b := s.openTable(t, home.path, home.table, withNativePool(onlyBegins{home.db}), idemsql.WithPassiveHooks())
 	caller(withTransaction).beginSeries(t.Context(), b)
 	if res, err := withTransaction(t.Context(), b, claimOf("series")); err != nil || res.Decision != driver.DecisionCompleted {
 		t.Errorf("got %v, %v, want a replay", res.Decision, err)
