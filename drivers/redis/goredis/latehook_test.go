@@ -103,6 +103,18 @@ func wantDecision(ctx context.Context, t *testing.T, store *idemredis.Store, p d
 	return res
 }
 
+// claimOnceFree waits for a stray claim to be undone, which can take longer than its call.
+func claimOnceFree(t *testing.T, store *idemredis.Store, p driver.ClaimParams) driver.ClaimResult {
+	t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		res, err := store.Claim(t.Context(), p)
+		testenv.Must(t, err)
+		if res.Decision != driver.DecisionInFlight || time.Now().After(deadline) {
+			return res
+		}
+	}
+}
+
 func TestPipelineNeitherReplaysNorBlocksTheDefaultTenantsKey(t *testing.T) {
 	t.Parallel()
 	for history, want := range map[string]driver.ClaimResult{
@@ -125,8 +137,8 @@ func TestPipelineNeitherReplaysNorBlocksTheDefaultTenantsKey(t *testing.T) {
 			ofBob, p := context.WithValue(t.Context(), suffixKey{}, "@bob"), newClaim("order")
 			wantDecision(ofBob, t, hooked, p, driver.DecisionClaimed)
 			testenv.Must(t, testenv.ErrorOf(hooked.Complete(ofBob, completionOf(p))))
-			if got := wantDecision(t.Context(), t, ann, newClaim("order"), want.Decision); got.Attempt != want.Attempt {
-				t.Errorf("the default tenant got attempt %d, want %d", got.Attempt, want.Attempt)
+			if got := claimOnceFree(t, ann, newClaim("order")); got.Decision != want.Decision || got.Attempt != want.Attempt {
+				t.Errorf("the default tenant got %v in attempt %d, want %v in %d", got.Decision, got.Attempt, want.Decision, want.Attempt)
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jmoiron/sqlx"
@@ -113,6 +114,22 @@ func (l lateTenants) claimAll(ctx context.Context, claims []driver.ClaimParams) 
 	})
 }
 
+// awaitAnnsRecords waits until the stray claims are gone, which takes longer than their calls if
+// the pool is slow.
+func (l lateTenants) awaitAnnsRecords(want int) {
+	l.ann.t.Helper()
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		var got int
+		testenv.Must(l.ann.t, l.ann.db.Get(&got, "SELECT count(*) FROM "+l.ann.table))
+		if got == want {
+			return
+		}
+		if time.Now().After(deadline) {
+			l.ann.t.Fatalf("the default tenant has %d records, want %d", got, want)
+		}
+	}
+}
+
 func TestBatchNeitherReplaysNorBlocksTheDefaultTenantsKeys(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
@@ -126,6 +143,7 @@ func TestBatchNeitherReplaysNorBlocksTheDefaultTenantsKeys(t *testing.T) {
 		l.claimAll(context.WithValue(t.Context(), schemaKey{}, l.bobsName), claims)
 		atOnce(claims, l.bob.completeWithID)
 		atOnce(paid, l.ann.replayID)
+		l.awaitAnnsRecords(len(paid))
 		atOnce(unused, func(p driver.ClaimParams) { l.ann.claimNew(claimOf(p.Key.ID)) })
 	})
 }
