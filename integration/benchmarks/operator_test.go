@@ -50,9 +50,9 @@ func BenchmarkSearch(b *testing.B) {
 }
 
 // addPayments stores searchedKey with a result, and unknownsKey with an unknown outcome.
-func (s *distantStore) addPayments(b *testing.B) *idem.Operation {
+func (s *distantStore) addPayments(b *testing.B, opts ...idem.OperationOption) *idem.Operation {
 	b.Helper()
-	op := stores.Operation(b, "payments", s.store, idem.AtMostOnce, idem.WithRetention(paymentsPeriod))
+	op := stores.Operation(b, "payments", s.store, idem.AtMostOnce, append(opts, idem.WithRetention(paymentsPeriod))...)
 	pay, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(_ context.Context, key string) (string, error) {
 		if key == unknownsKey {
 			return "", context.DeadlineExceeded
@@ -124,6 +124,60 @@ func BenchmarkPurge(b *testing.B) {
 				}), afterExpiry(func() {
 					testenv.Must(b, s.query(fmt.Sprintf("DELETE FROM %s WHERE purge_at BETWEEN 0 AND %d", s.table, time.Now().UnixMicro())))
 				}))
+			})
+		}
+	})
+}
+
+// BenchmarkPurgeScan compares what idem purge --scan adds with one UPDATE that erases the same
+// outcomes. See compareTasks for the metrics.
+func BenchmarkPurgeScan(b *testing.B) {
+	onDistantServers(b, func(b *testing.B, server testenv.Name) {
+		b.Helper()
+		for _, tombstones := range []int{100, 2000} {
+			b.Run("tombstones="+strconv.Itoa(tombstones), func(b *testing.B) {
+				s := openDistantStore(b, server)
+				s.addPayments(b, idem.WithTombstone(30*paymentsPeriod))
+				s.copyRecord(b, searchedKey, tombstones, 1, 2*paymentsPeriod)
+				expired := fmt.Sprintf(" WHERE state = 2 AND ended_at + retention < %d", time.Now().UnixMicro())
+				withOutcomes := func(erase func()) task {
+					return func() func() {
+						s.near.MustExec("UPDATE " + s.table + " SET outcome = 'an expired result'" + expired)
+						return erase
+					}
+				}
+
+				compareTasks(b, 3, withOutcomes(func() {
+					n, err := admin.New(s.store, nil).EraseTombstones(b.Context(), func(int) {})
+					if err != nil || n != tombstones {
+						b.Fatalf("got %d tombstones and %v, want %d", n, err, tombstones)
+					}
+				}), withOutcomes(func() { testenv.Must(b, s.query("UPDATE "+s.table+" SET outcome = NULL"+expired)) }))
+			})
+		}
+	})
+}
+
+// BenchmarkRetryAll compares what idem retry --all does with one UPDATE of the same jobs. See
+// compareTasks for the metrics.
+func BenchmarkRetryAll(b *testing.B) {
+	onDistantServers(b, func(b *testing.B, server testenv.Name) {
+		b.Helper()
+		for _, jobs := range []int{100, 2000} {
+			b.Run("jobs="+strconv.Itoa(jobs), func(b *testing.B) {
+				s := openDistantStore(b, server)
+				op := stores.Operation(b, "events", s.store, idem.AtLeastOnce)
+				enqueue, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error { return context.DeadlineExceeded })
+				testenv.Must(b, err)
+				repeat(b, jobs, func(ctx context.Context) error { return enqueue(ctx, newUUID()) })
+				testenv.Must(b, op.Drain(b.Context()))
+
+				compareTasks(b, 3, unprepared(func() {
+					n, err := admin.New(s.store, func(context.Context, admin.Change) {}).RetryAll(b.Context(), "events", "announce", admin.Reason{Who: "ann", Why: "recovered"})
+					if err != nil || n != jobs {
+						b.Fatalf("got %d jobs and %v, want %d", n, err, jobs)
+					}
+				}), unprepared(func() { testenv.Must(b, s.query("UPDATE "+s.table+" SET purge_at = purge_at + 1 WHERE purge_at < 0")) }))
 			})
 		}
 	})
