@@ -20,12 +20,12 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - {target: test-more RACE=1, go: "1.26"}
-          - {target: test-more RACE=1, go: "1.27"}
-          - {target: compat, go: "1.26"}
-          - {target: lint, go: "1.27"}
-          - {target: platforms, go: "1.26"}
-          - {target: test-oldest, go: "1.25"}
+          - {command: RACE=1 .ci/step modules, go: "1.26"}
+          - {command: RACE=1 .ci/step modules, go: "1.27"}
+          - {command: .ci/step compat, go: "1.26"}
+          - {command: make lint, go: "1.27"}
+          - {command: make platforms, go: "1.26"}
+          - {command: .ci/step oldest, go: "1.25"}
     # As root on Debian, the servers and their clients come from the same packages, so pg_dump fits its server.
     container:
       image: golang:${{ matrix.go }}-bookworm
@@ -35,13 +35,13 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # make compat builds the previous release, and on main checks the pin
+          fetch-depth: 0 # the compat step builds the previous release, and on main checks the pin
       - run: git config --global --add safe.directory '*'
       - uses: mamba-org/setup-micromamba@v2 # for MongoDB and moto, which come from conda-forge
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: scripts/install-programs
-      - run: make ${{ matrix.target }}
+      - run: ${{ matrix.command }}
       - run: make services-down
         if: always()

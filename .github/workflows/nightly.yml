@@ -76,7 +76,7 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       - run: scripts/install-programs
       - run: make newest >>"$GITHUB_STEP_SUMMARY"
-      - run: make test-more
+      - run: .ci/step modules
 
   vulnerabilities:
     runs-on: ubuntu-24.04

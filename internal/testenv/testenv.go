@@ -69,17 +69,17 @@ func SkipUnlessAll(tb testing.TB, why string) {
 	}
 }
 
-// moreVariable is set by `make test-more`.
+// moreVariable is set by .ci/step.
 const moreVariable = "IDEM_TEST_MORE"
 
-// SkipUnlessMore skips the test unless `make test-more` or `make test-all` runs it. It is for tests
+// SkipUnlessMore skips the test unless CI or `make test-all` runs it. It is for tests
 // that would make a newcomer wait, because they build programs, wait for real timeouts or try very
 // many cases. The skip message includes the given reason.
 func SkipUnlessMore(tb testing.TB, why string) {
 	tb.Helper()
 
 	if !All() && os.Getenv(moreVariable) == "" {
-		tb.Skipf("only in `make test-more`: %s", why)
+		tb.Skipf("only with IDEM_TEST_MORE=1: %s", why)
 	}
 }
 
@@ -165,7 +165,7 @@ func variable(name Name) string {
 
 func remedy(name Name) string {
 	if name == Mongod {
-		return "set it to the path of mongod, or put mongod on the PATH of `make test-more`"
+		return "set it to the path of mongod, or put mongod on the PATH of `make test-all`"
 	}
 
 	return "run `make test-all`, or start a server with `scripts/services up " + string(name) +

@@ -84,7 +84,7 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 var runAnotherWay = []string{
 	"codec/netaddress_go128_test.go",          // the nightly job with the newest Go runs it once that is Go 1.28
 	"idemtest/stores_test.go",                 // idemtest/internal/tests runs it through an overlay
-	"internal/format/identity/jsonv2_test.go", // CI runs make test-more with Go 1.27
+	"internal/format/identity/jsonv2_test.go", // CI runs it with Go 1.27
 }
 
 func TestNoBuildConstraintHidesATestFromTheParts(t *testing.T) {

@@ -86,7 +86,7 @@ func TestSkippedTestsAreGroupedByHowToRunThem(t *testing.T) {
 	want := strings.Join([]string{
 		"",
 		"Skipped tests (add SKIPS=1 to list every reason):",
-		"    4  are slow; `make test-more` runs them, along with the other modules",
+		"    4  are slow; CI and `make test-all` run them, and so does IDEM_TEST_MORE=1",
 		"    2  are slower still, or kill servers; `make test-all` runs them",
 		"    4  need other servers (galera, redis-cluster); `make test-all` starts them",
 		"    2  need programs (nginx); `scripts/install-programs` installs them",

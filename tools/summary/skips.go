@@ -15,7 +15,7 @@ var (
 )
 
 const (
-	onlyInTestMore = "only in `make test-more`"
+	onlyInTestMore = "only with IDEM_TEST_MORE=1"
 	onlyInTestAll  = "only in `make test-all`"
 )
 
@@ -75,7 +75,7 @@ func (g *skipGroups) describeRemedies() string {
 		count  int
 		remedy string
 	}{
-		{g.testMore.count, "are slow; `make test-more` runs them, along with the other modules"},
+		{g.testMore.count, "are slow; CI and `make test-all` run them, and so does IDEM_TEST_MORE=1"},
 		{g.testAll.count, "are slower still, or kill servers; `make test-all` runs them"},
 		{g.otherServers.count, "need other servers (" + g.otherServers.list() + "); `make test-all` starts them"},
 		{g.programs.count, "need programs (" + g.programs.list() + "); `scripts/install-programs` installs them"},

@@ -20,7 +20,7 @@ const messagesEnv = "IDEM_TEST_MESSAGES"
 
 const consumers = 2
 
-// usual maps each broker to the guarantee that `make test-more` uses for it. Together they cover
+// usual maps each broker to the guarantee that CI uses for it. Together they cover
 // all guarantees.
 var usual = map[string]idem.Guarantee{
 	"kafka": idem.ExactlyOnce, "nats": idem.ExactlyOnce, "rabbitmq": idem.AtMostOnce, "redis streams": idem.AtLeastOnce,
