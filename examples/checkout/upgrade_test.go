@@ -54,7 +54,6 @@ func TestReconcilerFinishesAnOrderWhoseEventCameBeforeTheUpgrade(t *testing.T) {
 	})
 }
 
-// See the step in upgrading.md for shops whose webhooks write to the order.
 func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidCanBeSettled(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {

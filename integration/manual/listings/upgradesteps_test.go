@@ -13,8 +13,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// These tests show why the steps in upgrading.md for refund keys and complaints about parameters
-// have their conditions.
+// These tests show when a service can change its refund keys, or how it treats complaints about
+// parameters.
 
 const pastTheGuidesRetention = 31 * 24 * time.Hour
 
