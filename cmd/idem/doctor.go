@@ -111,6 +111,8 @@ func showHealth(out io.Writer, h *admin.Health) {
 	t.AppendRow(table.Row{"store", h.Driver})
 	if h.RoundTrip > 0 {
 		t.AppendRow(table.Row{"round trip", h.RoundTrip.Round(10 * time.Microsecond)})
+	}
+	if h.RoundTrip > 0 || h.UsesLocalClock {
 		t.AppendRow(table.Row{"clock", describeClock(h)})
 	}
 	var advice []string

@@ -97,8 +97,8 @@ func TestDoctorShowsHowFarDynamoDBsClockIsOff(t *testing.T) {
 		proxy.SetClockAhead(ahead)
 		got := command(t, "doctor", "--store", store)
 		row := regexp.MustCompile(`2h\d+m\d+s ` + direction + " this machine")
-		if got.status != 0 || !row.MatchString(got.stdout) || strings.Count(got.stdout, "ynchronize") != 1 {
-			t.Errorf("got %+v, want status 0, a row that matches %q, and the driver's warning once", got, row)
+		if got.status != 1 || !row.MatchString(got.stdout) || strings.Count(got.stdout, "ynchronize") != 1 {
+			t.Errorf("got %+v, want status 1, a row that matches %q, and the driver's advice once", got, row)
 		}
 
 		var health healthJSON
