@@ -169,6 +169,10 @@ func (r recordingRun) Enlist(_ context.Context, txID any) error {
 	return r.err
 }
 
+func (recordingRun) OutgoingKey(context.Context) (string, error) { return "", nil }
+
+var _ enlist.Run = recordingRun{}
+
 // ent would run its rollback hooks even after a commit.
 func TestEnlistedTransactionIsRolledBackOnlyWhileItIsOpen(t *testing.T) {
 	t.Parallel()
