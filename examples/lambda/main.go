@@ -1,6 +1,25 @@
 // Command lambda is an AWS Lambda function that tops up an account: it charges the customer,
-// credits the balance, and sends a receipt. docs/how-to/run-on-lambda.md explains its code and
+// credits the balance, and sends a receipt. docs/how-to/consume-a-queue.md explains Lambda's
 // settings.
+//
+// Build it for the provided.al2023 runtime, and create one function for each trigger:
+//
+//	CGO_ENABLED=0 GOOS=linux GOARCH=arm64 go build -tags lambda.norpc -o bootstrap .
+//
+// It reads these environment variables:
+//
+//   - TRIGGER is direct, http, sqs, or schedule. Have EventBridge invoke the last one every minute.
+//   - IDEM_TABLE is the name of idem's table.
+//   - ACCOUNTS_TABLE is the name of a table whose only key is the string "id".
+//   - PROVIDER_URL is a service that accepts POST /charges and POST /receipts, and deduplicates them by
+//     Idempotency-Key for at least 24 hours.
+//
+// Give each function's role access to idem's table, and dynamodb:UpdateItem on the accounts table.
+// Verify doesn't check the accounts table, so a mistake there shows up only after the first charge.
+//
+// The example relies on its caller to retry a top-up that stopped after the charge, so if your
+// callers might give up, make the function resumable. Each trigger has its own keys, so retry an
+// order the same way you first sent it.
 //
 // Its DynamoDB driver is a preview that was tested against an emulator and not yet against AWS.
 //
@@ -38,7 +57,7 @@ func main() {
 func newHandler(ctx context.Context) (any, error) {
 	for _, name := range []string{"TRIGGER", "IDEM_TABLE", "ACCOUNTS_TABLE", "PROVIDER_URL"} {
 		if os.Getenv(name) == "" {
-			return nil, fmt.Errorf("set the %s environment variable; see docs/how-to/run-on-lambda.md", name)
+			return nil, fmt.Errorf("set the %s environment variable; see the comment at the top of main.go", name)
 		}
 	}
 

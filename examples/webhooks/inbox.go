@@ -20,6 +20,16 @@ type inbox struct {
 	enqueue func(context.Context, job) error
 }
 
+// newInbox records each payment and then calls another service, which deduplicates by key. If that
+// service rejects a request permanently, have ship return idem.Permanent(err), which makes the job a
+// dead letter. All other errors are retried indefinitely.
+//
+// In run, replace the route with these lines, and add in.jobs.Drain(grace) as the last argument to
+// errors.Join:
+//
+//	in := newInbox(store, deliveries, ship)
+//	mux.Handle("POST /webhooks", verify(secret, receive(deliveries, in.accept)))
+//	go func() { ended <- in.jobs.Resume(ctx) }() // retries the jobs that failed or crashed
 func newInbox(
 	store driver.Driver, deliveries *idem.Operation,
 	ship func(ctx context.Context, key, order string) error,

@@ -3,6 +3,17 @@
 //
 //	DATABASE_URL=postgres://localhost/shop WEBHOOK_SECRET=secret go run .
 //
+// Send this request twice. Both attempts receive a 204, but only one row is written:
+//
+//	body='{"id":"event-1","type":"paid","order":"7","cents":900}'
+//	signature=$(printf %s "$body" | openssl dgst -sha256 -hmac "$WEBHOOK_SECRET" -r | cut -c-64)
+//	curl -i localhost:8080/webhooks -H "X-Signature: $signature" -d "$body"
+//
+// Adapt event, book, verify, and the key to your sender. Make every write through tx, and move
+// emails and API calls to inbox.go, because they aren't rolled back. With chi, gin, or echo, move
+// http.TimeoutHandler around the outermost router. If you raise maxBody, you may need longer timeouts
+// too. The first ignored event in each process logs a harmless "empty transaction" warning.
+//
 // This file is the complete program. Each of the other files replaces part of it for a different
 // kind of work or sender.
 package main

@@ -21,6 +21,18 @@ type refund struct {
 }
 
 // receiveID fetches the payment that a request names, and records each state and refund once.
+// It needs no signature, because the data comes from the sender's API, but fetch must escape the ID
+// when it builds the URL.
+//
+// Have fetch return every chargeback and every refund that is processing, refunded, or failed, and
+// set Reversed for a failed refund or a reversed chargeback. Check that your sender works like Mollie
+// in two ways:
+//
+//   - Refund IDs must be unique across all payments, or a second payment's refund 1 is dropped as a
+//     duplicate. In a new service, you can pass idem.JoinKey(p.ID, r.ID) instead of r.ID, but in a
+//     running one, that would record earlier refunds again.
+//   - The status must stay "paid" after a refund. If a payment is already "refunded" when it's
+//     fetched, only its refund is recorded, so have fetch report such a payment as "paid".
 //
 // Its keys ignore the path and principal. If you have several webhooks, add the hook to the key
 // with idem.JoinKey before you go live, or an event can be dropped as another hook's duplicate.
