@@ -16,7 +16,6 @@ import (
 
 func TestHandlerThatReturnsErrorsDoesNotChargeALateRetry(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "serve-http.md", "http_test.go", "idemhttp.WithFailureRenderer(render)")
 	synctest.Test(t, func(t *testing.T) {
 		store, mux, provider := stores.Memory(t), http.NewServeMux(), new(forgetful.Provider)
 		charge := func(r *http.Request) error { return testenv.ErrorOf(chargeWithStepKey(provider)(r.Context())) }

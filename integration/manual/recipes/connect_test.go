@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows serve-grpc.md on a Connect procedure that's already in use.
+// This file follows serve-rpc.md on a Connect procedure that's already in use.
 
 import (
 	"context"

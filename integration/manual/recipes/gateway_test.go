@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows deploy-the-gateway.md.
+// This file follows run-the-gateway.md.
 
 import (
 	"bufio"

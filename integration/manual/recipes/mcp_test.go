@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows serve-mcp-tools.md on a tool that's already in use.
+// This file follows serve-rpc.md on a tool that's already in use.
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows the advice on dead letters in consume-a-queue.md and run-on-lambda.md.
+// This file follows the advice on dead letters in consume-a-queue.md.
 
 import (
 	"context"

@@ -12,6 +12,8 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
+// newGateway returns a grpc-gateway that forwards idempotency keys. The manual has readers copy it,
+// along with writeError, and register it with pb.RegisterPaymentsHandler(ctx, gateway, conn).
 func newGateway() *runtime.ServeMux {
 	return runtime.NewServeMux(
 		runtime.WithIncomingHeaderMatcher(func(name string) (string, bool) {

@@ -3,11 +3,8 @@ package generated_test
 import (
 	"cmp"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
-
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 // eachSetup runs a test on every setup, under both Enlist and ExactlyOnce.
@@ -107,28 +104,4 @@ func TestOnlyProtectedOperationsRequireAKey(t *testing.T) {
 			t.Errorf("a quote without a key received %+v, want a success only if just some operations are protected", quote)
 		}
 	})
-}
-
-func TestExamplesInTheGuideAreTheOnesThatAreTested(t *testing.T) {
-	t.Parallel()
-	read := func(path string) string {
-		content, err := os.ReadFile(path)
-		testenv.Must(t, err)
-		return string(content)
-	}
-	// The guide leaves out error checks.
-	normalize := func(code string) string {
-		return strings.Join(strings.Fields(strings.ReplaceAll(code, "testenv.Must(t, err)", "")), " ")
-	}
-	tested := normalize(read("setups_test.go") + read("gatewaysetup_test.go"))
-
-	examples := strings.Split(read("../../../docs/how-to/serve-generated-code.md"), "```go\n")[1:]
-	if len(examples) == 0 {
-		t.Fatal("the guide has no examples")
-	}
-	for _, example := range examples {
-		if code, _, _ := strings.Cut(example, "```"); !strings.Contains(tested, normalize(code)) {
-			t.Errorf("no setup contains this example:\n%s", code)
-		}
-	}
 }

@@ -102,7 +102,7 @@ func TestPaymentThatAFullBalancerRejectsCanBeRetried(t *testing.T) {
 
 func TestPaymentCanBeRetriedAfterNginxTriedEveryInstance(t *testing.T) {
 	t.Parallel()
-	config := regexp.MustCompile(`proxy_next_upstream +off;`).ReplaceAllString(fromGuide(t, "nginx", ofBalancer), "")
+	config := regexp.MustCompile(`proxy_next_upstream +off;`).ReplaceAllString(fromExample(t, ofBalancer), "")
 
 	t.Run("all are down", func(t *testing.T) {
 		t.Parallel()

@@ -19,7 +19,7 @@ func TestKeyInTheBodyCountsOnlyIfNginxRemovesTheHeader(t *testing.T) {
 	guide, err := os.ReadFile("../../../docs/how-to/run-the-gateway.md")
 	testenv.Must(t, err)
 	directive := regexp.MustCompile(`proxy_set_header Idempotency-Key [^;]*;`).Find(guide)
-	unchanged := fromGuide(t, "nginx", ofLogin)
+	unchanged := fromExample(t, ofLogin)
 
 	for config, want := range map[string]answer{
 		unchanged: {status: http.StatusOK, body: "booking 2"},
@@ -67,8 +67,8 @@ func TestLogOfKeysIsEnoughToRestoreAForgottenPayment(t *testing.T) {
 	)
 	instance := booking(t, confirm)
 	log := filepath.Join(t.TempDir(), "keys.log")
-	logging := strings.ReplaceAll(fromGuide(t, "nginx", "log_format"), "/var/log/nginx/keys.log", log)
-	before := loginWith(t, logging+fromGuide(t, "nginx", ofLogin), gateway(t, instance, fmt.Sprintf(policy, "request")))
+	logging := strings.ReplaceAll(fromExample(t, "nginx-keys.conf"), "/var/log/nginx/keys.log", log)
+	before := loginWith(t, logging+fromExample(t, ofLogin), gateway(t, instance, fmt.Sprintf(policy, "request")))
 	wantAnswer(t, payWith(t, before, withKey(key), payment), answer{status: http.StatusOK, body: "booking 1"})
 
 	logged := firstLoggedRequest(t, log)

@@ -19,13 +19,13 @@ import (
 func wholeGuide(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	instance := service(t, h)
-	return login(t, gateway(t, balancer(t, instance, instance), fromGuide(t, "yaml", "upstream:")))
+	return login(t, gateway(t, balancer(t, instance, instance), fromGuide(t, "upstream:")))
 }
 
 func TestLargestBodyOfTheGuideReachesTheService(t *testing.T) {
 	t.Parallel()
 	const size = 8 << 20
-	fromGuide(t, "yaml", "maxBody: 8MiB")
+	fromGuide(t, "maxBody: 8MiB")
 	address := wholeGuide(t, func(w http.ResponseWriter, r *http.Request) {
 		n, _ := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, n, " bytes")
@@ -113,11 +113,11 @@ func durationAfter(t *testing.T, name, config string) time.Duration {
 
 func TestNginxWaitsLongerThanTheGateway(t *testing.T) {
 	t.Parallel()
-	timeout := durationAfter(t, "timeout:", fromGuide(t, "yaml", "\ntimeout:"))
+	timeout := durationAfter(t, "timeout:", fromGuide(t, "\ntimeout:"))
 	for _, which := range []string{ofBalancer, ofLogin} {
 		for _, name := range []string{"proxy_read_timeout", "proxy_send_timeout", "client_body_timeout", "send_timeout"} {
-			if got := durationAfter(t, name, fromGuide(t, "nginx", which)); got <= timeout {
-				t.Errorf("the nginx with %q: got a %s of %v, want more than %v", which, name, got, timeout)
+			if got := durationAfter(t, name, fromExample(t, which)); got <= timeout {
+				t.Errorf("%s: got a %s of %v, want more than %v", which, name, got, timeout)
 			}
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func limitedLogin(t *testing.T, gateway string) string {
 	t.Helper()
 	const serverHeading, locationHeading = "# In your server block:\n", "# In each location that leads to the gateway:\n"
-	limit := strings.Replace(fromGuide(t, "nginx", "limit_conn_zone"), "limit_conn requests 50;", "limit_conn requests 1;", 1)
+	limit := strings.Replace(fromExample(t, "nginx-limit.conf"), "limit_conn requests 50;", "limit_conn requests 1;", 1)
 	httpBlock, rest, _ := strings.Cut(limit, serverHeading)
 	serverBlock, location, found := strings.Cut(rest, locationHeading)
 	if !found {
@@ -25,7 +25,7 @@ func limitedLogin(t *testing.T, gateway string) string {
 	return loginWith(t, strings.NewReplacer(
 		serverHeading, httpBlock+serverHeading+serverBlock,
 		"location / {\n", "location / {\n"+location,
-	).Replace(fromGuide(t, "nginx", ofLogin)), gateway)
+	).Replace(fromExample(t, ofLogin)), gateway)
 }
 
 // keyedService is a service behind the gateway. A request's key decides what it does.
@@ -55,7 +55,7 @@ func newKeyedService(t *testing.T) *keyedService {
 		case "crashed":
 			panic(http.ErrAbortHandler)
 		}
-	}), fromGuide(t, "yaml", "upstream:"))
+	}), fromGuide(t, "upstream:"))
 	return s
 }
 

@@ -14,7 +14,7 @@ func TestReplicasPayOnceThroughNginxAndAtTheirOwnAddresses(t *testing.T) {
 	first := gateway(t, upstream, "policy: {principal: X-Tenant}", "--store", store)
 	second := gateway(t, upstream, "policy: {principal: X-Tenant}", "--store", store)
 	const oneGateway = "server 127.0.0.1:8080;"
-	front := loginWith(t, strings.Replace(fromGuide(t, "nginx", ofLogin), oneGateway, oneGateway+" server "+second+";", 1), first)
+	front := loginWith(t, strings.Replace(fromExample(t, ofLogin), oneGateway, oneGateway+" server "+second+";", 1), first)
 
 	header := http.Header{"Idempotency-Key": {"pay-42"}, "X-Tenant": {"acme"}}
 	for i, address := range []string{front, front, first, second} {

@@ -2,8 +2,6 @@ package guide
 
 import (
 	"context"
-	"encoding/json"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -12,18 +10,10 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-type Message struct{}
-
-type Order struct{}
-
 var (
-	consumer jetstream.Consumer
-	charge   func(context.Context, jetstream.Msg) error
-	handle   func(context.Context, Message) idemqueue.Decision
-	m        Message
-	ctx      context.Context
-	orders   *idem.Operation
-	err      error
-
+	ctx            context.Context
+	consumer       jetstream.Consumer
+	orders         *idem.Operation
+	charge         func(context.Context, jetstream.Msg) error
 	saveDeadLetter func(context.Context, jetstream.Msg, error) error
 )

@@ -2,8 +2,6 @@ package guide
 
 import (
 	"context"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,16 +17,9 @@ type Order struct {
 }
 
 var (
-	t         *testing.T
-	build     func(*idemtest.Process) idemtest.Call
-	orderKey  idem.KeyFunc[Order]
-	ctx       context.Context
-	key       string
-	order     Order
-	cutoff    time.Time
-	payments  *idem.Operation
-	oldRecord func(ctx context.Context, key string) (Receipt, bool, error)
-	charge    func(ctx context.Context, order Order) (Receipt, error)
+	t      *testing.T
+	build  func(*idemtest.Process) idemtest.Call
+	ctx    context.Context
+	order  Order
+	cutoff time.Time
 )
-
-var _, _ = strconv.Atoi, strings.Cut

@@ -1,7 +1,6 @@
 package tests_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -47,7 +46,7 @@ func TestTranscriptsInTheGuideAreCorrect(t *testing.T) {
 			ran++
 		}
 	}
-	if ran < 5 {
+	if ran < 3 {
 		t.Errorf("the guide contains only %d transcripts", ran)
 	}
 }
@@ -58,7 +57,6 @@ func serveGuide(t *testing.T) string {
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal())
 	testenv.Must(t, err)
 	var id atomic.Int64
-	running, finish := make(chan struct{}), make(chan struct{})
 	mux := http.NewServeMux()
 	mux.Handle("POST /payments", protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -67,36 +65,7 @@ func serveGuide(t *testing.T) string {
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, `{"id":%d,%s`+"\n", n, strings.TrimPrefix(string(body), "{"))
 	})))
-	mux.Handle("POST /payments/slow", protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		close(running)
-		<-finish
-	})))
-	status, err := idemhttp.StatusHandler(op, "POST /payments", idemhttp.WithoutPrincipal())
-	testenv.Must(t, err)
-	mux.Handle("GET /payments/status", status)
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
-	slow := make(chan error, 1)
-	go func() { // this is the first request; the guide shows a duplicate of it
-		req, err := http.NewRequestWithContext(context.WithoutCancel(t.Context()), http.MethodPost, server.URL+"/payments/slow", strings.NewReader("500"))
-		if err == nil {
-			req.Header.Set("Idempotency-Key", "k-2")
-			req.Header.Set("Content-Type", "application/x-www-form-urlencoded") // the default of curl
-			var res *http.Response
-			if res, err = server.Client().Do(req); err == nil {
-				err = res.Body.Close()
-			}
-		}
-		slow <- err
-	}()
-	select {
-	case <-running:
-	case err := <-slow:
-		t.Fatal("the first request has ended too early:", err)
-	}
-	t.Cleanup(func() {
-		close(finish)
-		testenv.Must(t, <-slow)
-	})
 	return server.URL
 }

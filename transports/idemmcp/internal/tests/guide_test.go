@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -36,6 +34,7 @@ func pay(ctx context.Context, _ *mcp.CallToolRequest, _ Payment) (*mcp.CallToolR
 	return nil, fmt.Sprint("receipt ", p.payments.Add(1)), p.err
 }
 
+// confirmAndPay asks the user before it pays, as serve-rpc.md describes.
 func confirmAndPay(
 	ctx context.Context, req *mcp.CallToolRequest, p Payment,
 ) (*mcp.CallToolResult, string, error) {
@@ -55,21 +54,6 @@ func confirmAndPay(
 		return nil, "", idem.Permanent(errors.New("the user didn't confirm the payment"))
 	}
 	return pay(ctx, req, p)
-}
-
-func TestGuideShowsTheTestedHandler(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("../../../../docs/how-to/serve-mcp-tools.md")
-	testenv.Must(t, err)
-	source, err := os.ReadFile("guide_test.go")
-	testenv.Must(t, err)
-
-	const begin = "func confirmAndPay("
-	_, shown, found := strings.Cut(string(guide), begin)
-	shown, _, _ = strings.Cut(shown, "```")
-	if !found || !strings.Contains(string(source), begin+shown) {
-		t.Errorf("the guide shows a different handler than this file:\n%s", shown)
-	}
 }
 
 func TestAtMostOnceToolOfTheGuidePaysOnlyAfterAConfirmation(t *testing.T) {
