@@ -1,4 +1,5 @@
-// Command subscription is the service of docs/how-to/build-a-paid-service.md.
+// Command subscription charges a card, records the subscription once, and emails a receipt. It
+// reads a PostgreSQL connection string from DATABASE_URL.
 package main
 
 import (
