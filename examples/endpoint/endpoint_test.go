@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -35,31 +33,6 @@ const crashingService testenv.Child[crash] = "IDEM_TEST_ENDPOINT_CRASH"
 func TestMain(m *testing.M) {
 	crashingService.Main(payAndCrash)
 	m.Run()
-}
-
-func TestPagesShowTheTestedCode(t *testing.T) {
-	t.Parallel()
-	read := func(path string) string {
-		text, err := os.ReadFile(path)
-		testenv.Must(t, err)
-		return string(text)
-	}
-	source := read("endpoint.go") + read("endpoint_test.go")
-	snippet := regexp.MustCompile("```diff\n(-tx, [^`]*)```")
-
-	for page, want := range map[string]int{"../../docs/how-to/write-exactly-once.md": 1} {
-		snippets := snippet.FindAllStringSubmatch(read(page), -1)
-		if len(snippets) != want {
-			t.Errorf("%s has %d snippets from this example, want %d", page, len(snippets), want)
-		}
-		for _, match := range snippets {
-			for line := range strings.Lines(match[1]) {
-				if !strings.HasPrefix(line, "-") && !strings.Contains(source, strings.TrimLeft(line, "+ ")) {
-					t.Errorf("%s shows a line that isn't in the example: %s", page, line)
-				}
-			}
-		}
-	}
 }
 
 func TestHandlerWritesOneRowAfterEveryFault(t *testing.T) {

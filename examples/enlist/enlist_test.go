@@ -48,7 +48,7 @@ func TestPagesShowTheTestedCode(t *testing.T) {
 	source := read("enlist.go") + read("enlist_test.go")
 	snippet := regexp.MustCompile("```(?:go|diff)\n([^`]*(?:each customer and path|store.Enlist|payOrder)[^`]*)```")
 
-	for page, want := range map[string]int{"README.md": 1, "docs/how-to/keep-your-transaction.md": 2, "docs/how-to/serve-http.md": 1} {
+	for page, want := range map[string]int{"docs/how-to/use-transactions.md": 2, "docs/how-to/serve-http.md": 1} {
 		snippets := snippet.FindAllStringSubmatch(read("../../"+page), -1)
 		if len(snippets) != want {
 			t.Errorf("%s has %d snippets from this example, want %d", page, len(snippets), want)

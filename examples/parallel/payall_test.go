@@ -131,7 +131,7 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 
 func TestLateRetryPaysNoInvoiceAgain(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/use-steps.md")
+	guide, err := os.ReadFile("../../docs/how-to/use-steps-and-jobs.md")
 	testenv.Must(t, err)
 	if options := "idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),"; !strings.Contains(string(guide), options) {
 		t.Errorf("the guide's operation doesn't have the tested options: %s", options)

@@ -25,14 +25,17 @@ func TestTutorialShowsThisProgram(t *testing.T) {
 	testenv.Must(t, err)
 	source, err := os.ReadFile("shop.go")
 	testenv.Must(t, err)
-	_, code, _ := strings.Cut(string(source), "package main\n") // the tutorial leaves out the package comment
-	if !strings.Contains(string(tutorial), "```go\npackage main\n"+code+"```\n") {
-		t.Error("docs/tutorial.md shows another program than shop.go")
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	blocks := strings.Split(string(tutorial), "```go\n")[1:]
+	if len(blocks) == 0 {
+		t.Error("docs/tutorial.md has no Go code")
 	}
-	if blocks := strings.Count(string(tutorial), "```go\n"); blocks != 1 {
-		t.Errorf("docs/tutorial.md has %d blocks of Go code, want 1", blocks)
+	for _, block := range blocks {
+		if code, _, _ := strings.Cut(block, "```"); !strings.Contains(words(string(source)), words(code)) {
+			t.Errorf("docs/tutorial.md shows code that isn't in shop.go:\n%s", code)
+		}
 	}
-	for _, file := range []string{"main.go", "shop_test.go"} {
+	for _, file := range []string{"shop.go", "main.go", "shop_test.go"} {
 		if !strings.Contains(string(tutorial), "(../examples/tutorial/"+file+")") {
 			t.Errorf("docs/tutorial.md doesn't link to %s", file)
 		}

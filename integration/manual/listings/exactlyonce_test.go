@@ -17,7 +17,7 @@ import (
 
 func TestExactlyOnceGuideInsertsNothingForALateRetry(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "write-exactly-once.md", "exactlyonce_test.go", "idemsql.InTx(func(ctx context.Context, tx *sqlx.Tx) (id int64")
+	wantListings(t, "use-transactions.md", "exactlyonce_test.go", "idemsql.InTx(func(ctx context.Context, tx *sqlx.Tx) (id int64")
 	synctest.Test(t, func(t *testing.T) {
 		ctx, db := t.Context(), bubbledb.New(t)
 		testenv.Must(t, testenv.ErrorOf(db.ExecContext(ctx, "CREATE TABLE orders (id INTEGER PRIMARY KEY, item TEXT)")))

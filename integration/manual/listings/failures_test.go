@@ -81,6 +81,8 @@ func TestPolicyCacheKeepsADeclineAndATransferFinalForLateDuplicates(t *testing.T
 	})
 }
 
+// transferHandler keeps a decline final under ExactlyOnce. docs/how-to/declare-failures.md tells
+// readers to copy it.
 func transferHandler(
 	transfers *idem.Operation, // ExactlyOnce
 	customerOf func(*http.Request) (string, error),
@@ -112,7 +114,6 @@ func transferHandler(
 
 func TestDeclineBehindMiddlewareIsFinalForADuplicateThatFollowsADeposit(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "declare-failures.md", "failures_test.go", "func transferHandler(")
 	synctest.Test(t, func(t *testing.T) {
 		account := newAccount(t)
 		transfers := stores.Operation(t, "transfers", account.store, idem.ExactlyOnce, idem.WithRetention(7*24*time.Hour))

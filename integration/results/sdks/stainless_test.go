@@ -103,7 +103,7 @@ func TestStreamedReplyNeedsATypeOfTheProgramsOwn(t *testing.T) {
 
 func TestManualShowsTheWrapperThatIsTested(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/reference/replays.md")
+	page, err := os.ReadFile("../../../docs/how-to/protect-a-function.md")
 	testenv.Must(t, err)
 	source, err := os.ReadFile("stainless_test.go")
 	testenv.Must(t, err)

@@ -151,7 +151,7 @@ func TestEntEnlistsItsTransactionAndRunsNoRollbackHookAfterACommit(t *testing.T)
 
 func TestGuideToEnlistShowsTheTestedCalls(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../../docs/how-to/keep-your-transaction.md")
+	guide, err := os.ReadFile("../../../docs/how-to/use-transactions.md")
 	testenv.Must(t, err)
 	tested, err := os.ReadFile("enlist_test.go")
 	testenv.Must(t, err)

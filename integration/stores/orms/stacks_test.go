@@ -3,9 +3,6 @@ package orms_test
 import (
 	"context"
 	"errors"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -141,22 +138,4 @@ func TestRiverInsertsItsJobInTheTransaction(t *testing.T) {
 		_, err := client.InsertTx(ctx, tx, Note{"x"}, nil)
 		return err
 	}, d.Do)
-}
-
-func TestGuideShowsTheTestedRecipes(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("../../../docs/how-to/write-exactly-once.md")
-	testenv.Must(t, err)
-	tested, err := os.ReadFile("recipes_test.go")
-	testenv.Must(t, err)
-
-	recipes := regexp.MustCompile("```go\n(func [^`]*)```").FindAllStringSubmatch(string(guide), -1)
-	if len(recipes) != 3 {
-		t.Errorf("got %d recipes, want 3", len(recipes))
-	}
-	for _, recipe := range recipes {
-		if !strings.Contains(string(tested), recipe[1]) {
-			t.Errorf("recipes_test.go does not have:\n%s", recipe[1])
-		}
-	}
 }

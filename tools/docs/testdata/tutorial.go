@@ -1,3 +1,16 @@
 package guide
 
-import _ "github.com/jackc/pgx/v5/stdlib"
+import (
+	"net/http"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+var (
+	store      driver.Driver
+	payments   *idem.Operation
+	customerOf func(*http.Request) (string, error)
+)

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/jmoiron/sqlx"
+
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -18,6 +20,4 @@ var (
 	pay          http.HandlerFunc
 	authenticate func(http.Handler) http.Handler
 	customerOf   func(*http.Request) (string, error)
-	payments     *idem.Operation
-	rebuild      func(http.ResponseWriter, *http.Request, idemhttp.Problem)
 )

@@ -15,17 +15,21 @@ type Payout struct {
 	Cents         int64
 }
 
+type Transfer struct{ ID string }
+
 var (
 	ctx         context.Context
 	store       driver.Driver
 	ledger      *idem.Operation
 	payments    *idem.Operation
-	findPayment idem.ReconcileFunc
 	ErrDeclined error
 	ErrFunds    error
 	debit       func(context.Context, string, int64) (int64, error)
 	provider    struct {
 		Pay func(context.Context, string, int64) (string, error)
+	}
+	broker struct {
+		Send func(context.Context, string, Transfer) error
 	}
 	err    error
 	payout Payout

@@ -1,3 +1,0 @@
-package guide
-
-import "github.com/idem-go/idem/tools/docs/code/anthropic"
