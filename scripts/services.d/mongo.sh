@@ -37,7 +37,7 @@ mongo_group_install() { # NAME PROGRAM
 # The file is replaced in one step, because another group may be starting it.
 mongo_build() { # PATH
   local new=$1.$BASHPID
-  go -C "$checkout/integration" build -buildvcs=false -o "$new" ./mongocluster/serve && mv "$new" "$1"
+  go -C "$checkout/integration" build -buildvcs=false -o "$new" ./internal/mongocluster/serve && mv "$new" "$1"
 }
 
 # The containers of the groups run the same program. Only they need a static build, which compiles its libraries again.
