@@ -145,6 +145,20 @@ func TestLeaseIsNotRenewedWhileItsReleaseWaits(t *testing.T) {
 	})
 }
 
+// A store reads the record before it marks the outcome as unknown, and starts over if a renewal came
+// between the two requests, as one always would in a long queue.
+func TestLeaseIsNotRenewedWhileAnUnknownOutcomeWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		store.CompleteHook = queuedFor(defaultLease - time.Second)
+		op := operationOn(t, store, idem.AtMostOnce)
+		wantMatch(t, call(t.Context(), op, returning(io.EOF)), io.EOF)
+		wantEqual(t, "renewals", store.Renewals.Load(), 0)
+		wantEqual(t, "state", recordOf(t, op).State, driver.StateUncertain)
+	})
+}
+
 func TestLostLeaseIsNotRenewedForItsOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
