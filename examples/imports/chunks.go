@@ -20,7 +20,8 @@ import (
 const ChunkSize = 5000
 
 // InChunks calls insert for each chunk of rows that the import with this name hasn't committed yet,
-// and stops at the first error. op must be ExactlyOnce, and a row's fields must be exported.
+// and stops at the first error. op must be ExactlyOnce. The chunks are compared as JSON, so a row's
+// fields must be exported and have no `json:"-"` tag.
 //
 // insert must ignore a row that's already in the table, because it receives that row again if an
 // edit moves the chunks, or if a rerun comes after the operation's retention.
@@ -36,7 +37,8 @@ func InChunks[Row any](ctx context.Context, op *idem.Operation, name string, row
 
 		insertChunk := idemsql.InTx(func(ctx context.Context, tx *sqlx.Tx) (int, error) { return len(chunk), insert(ctx, tx, chunk) })
 		_, err := idem.Execute(ctx, hex.EncodeToString(hash.Sum(nil)), insertChunk, idem.On(op), idem.WithScope(name),
-			idem.WithFingerprint(chunk[0])) // refuses unexported fields, which the hash would miss
+			// The hash would miss invalid UTF-8 and unexported fields, which these refuse.
+			idem.WithFingerprint(chunk), idem.WithFingerprint(chunk[0]))
 		if err != nil {
 			return fmt.Errorf("the import stopped after %d rows: %w", imported, err)
 		}
