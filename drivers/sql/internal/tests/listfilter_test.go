@@ -88,6 +88,17 @@ func TestOnlyTheFirstPageReadsAllOfASmallTableOnPostgres(t *testing.T) {
 	}
 }
 
+func TestListOfOneScopeDoesNotReadTheWholeTable(t *testing.T) {
+	t.Parallel()
+	o := newOutboxTable(t, testenv.Postgres)
+	o.fillScopes(100)
+
+	p := driver.ListParams{Scope: "1", SkipCompleted: true, Limit: 2} // it sorts before the other scopes
+	if rows := o.reads(func() { o.listIDs(p) }); rows > 60 {
+		t.Errorf("got %d reads, want at most 60", rows)
+	}
+}
+
 func (o *outboxTable) listIDs(p driver.ListParams) (ids []string, pages int) {
 	o.t.Helper()
 	lister, _ := driver.As[driver.Lister](o.Driver)
