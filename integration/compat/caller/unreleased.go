@@ -6,7 +6,10 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
 // ofUnreleased has the scenarios that don't compile with the last release, whose copy of this file
@@ -23,6 +26,13 @@ var ofUnreleased = map[string]scenario{
 
 func showPayout(ctx context.Context, p *play) admin.Record {
 	return value(admin.New(p.store, nil).Show(ctx, admin.KeyOf(admin.Name{Operation: p.name, Scopes: []string{"pay out"}, Key: p.key})))
+}
+
+// storedLastError reads what Show leaves out once a later step has an outcome.
+func storedLastError(ctx context.Context, p *play, key driver.Key) string {
+	call := value(engine.Inspect(ctx, p.store, key))
+	last := value(engine.ReadLastFailure(ctx, p.store, &call.Record))
+	return value(envelope.Parse(value(envelope.Open(last.Failure)))).Text
 }
 
 // stoppedSaga leaves a resumable call with a finished StepOn if the store has transactions, the
@@ -49,9 +59,9 @@ func stoppedSaga(settle func(context.Context, *idem.Operation, *play) error) sce
 		}
 
 		shown := showPayout(ctx, p)
+		lastError := storedLastError(ctx, p, shown.Stored)
 		id, err := payOut(ctx, event{p.key, 500})
 		return fmt.Sprintf("%s was settled after %q; %s, refused: %v",
-			shown.SettledStep.Name, shown.LastError.Failure,
-			describe(id, err), errors.Is(err, errRefused))
+			shown.SettledStep.Name, lastError, describe(id, err), errors.Is(err, errRefused))
 	}
 }
