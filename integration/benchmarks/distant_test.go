@@ -118,7 +118,8 @@ func (s *distantStore) copyRecord(b *testing.B, id string, n, scopes int, age ti
 	}
 	s.near.MustExec(fmt.Sprintf(`INSERT INTO %[1]s (scope, id, claimed_at, lease_end, ended_at, purge_at, %[2]s)
 		SELECT %[3]s, claimed_at - %[4]d, lease_end - %[4]d, ended_at - %[4]d, purge_at - %[4]d, %[2]s
-		FROM (SELECT * FROM %[1]s WHERE id = '%[5]s' LIMIT 1) AS model, %[6]s`, s.table, copied, newKey, age.Microseconds(), id, numbers))
+		FROM (SELECT scope, claimed_at, lease_end, ended_at, purge_at, %[2]s FROM %[1]s WHERE id = '%[5]s' LIMIT 1) AS model,
+		%[6]s`, s.table, copied, newKey, age.Microseconds(), id, numbers))
 	s.analyze()
 }
 

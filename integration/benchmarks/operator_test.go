@@ -96,6 +96,7 @@ func (s *distantStore) compareUnknown(b *testing.B, op *idem.Operation) {
 
 func (s *distantStore) selectWhere(b *testing.B, condition string) task {
 	b.Helper()
+	//nolint:unqueryvet // an operator wants the whole record
 	return unprepared(func() { testenv.Must(b, s.query("SELECT * FROM "+s.table+" WHERE "+condition)) })
 }
 
