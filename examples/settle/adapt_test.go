@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// edit is a change that the guide's table asks for, in settle.go or in the program that calls it.
+// edit is a change that settle.go's comments ask for, in settle.go or in the program that calls it.
 type edit struct{ name, before, after string }
 
 var ownDecline = edit{"ErrDeclined", `ErrDeclined = errors.New("declined")`, "ErrDeclined = errRefused"}
