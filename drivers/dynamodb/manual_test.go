@@ -11,7 +11,7 @@ import (
 
 func TestManualShowsWhatIsTested(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/dynamodb.md")
+	page, err := os.ReadFile("../../docs/reference/stores.md")
 	testenv.Must(t, err)
 	source, err := os.ReadFile("debit_test.go")
 	testenv.Must(t, err)

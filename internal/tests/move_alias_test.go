@@ -28,7 +28,7 @@ func executeOnBothStores[T any](
 
 func TestGuideShowsTheTestedWayToMoveAnAlias(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/pick-a-driver.md")
+	guide, err := os.ReadFile("../../docs/reference/stores.md")
 	testenv.Must(t, err)
 	source, err := os.ReadFile("move_alias_test.go")
 	testenv.Must(t, err)

@@ -22,7 +22,7 @@ import (
 // addOpenIndex runs the statement that the monitoring guide shows for the table's server.
 func (o *outboxTable) addOpenIndex() {
 	o.t.Helper()
-	guide, err := os.ReadFile("../../../../docs/how-to/monitor.md")
+	guide, err := os.ReadFile("../../../../docs/how-to/operate.md")
 	testenv.Must(o.t, err)
 	server := map[testenv.Name]string{testenv.Postgres: "PostgreSQL", testenv.SQLite: "SQLite"}[o.name]
 	match := regexp.MustCompile(`-- ` + server + `\n(CREATE INDEX [^;]+);`).FindSubmatch(guide)

@@ -1,15 +1,9 @@
 package guide
 
 import (
-	"time"
-
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemotel"
 )
 
-var (
-	store     driver.Driver
-	telemetry *idemotel.Telemetry
-	payouts   *idem.Operation
-)
+var store driver.Driver
