@@ -55,7 +55,7 @@ func TestDynamoDBServesTheGateway(t *testing.T) {
 
 //nolint:paralleltest // sets the environment
 func TestCommandsCheckTheDynamoDBTableButNeverCreateIt(t *testing.T) {
-	const definition = "dynamodb.md#create-the-table"
+	const definition = "stores.md#create-the-table"
 	proxy := useDynamoDB(t)
 	missing := testenv.UniqueName()
 	ready := proxy.CreateTable(t)

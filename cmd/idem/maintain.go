@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-const dynamoDBTableGuide = "https://github.com/idem-go/idem/blob/main/docs/reference/dynamodb.md#create-the-table"
+const dynamoDBTableGuide = "https://github.com/idem-go/idem/blob/main/docs/reference/stores.md#create-the-table"
 
 func migrateCommand() *cobra.Command {
 	cmd := &cobra.Command{

@@ -5,7 +5,7 @@
 //	curl localhost:9464/metrics
 //
 // This folder also contains Prometheus alerts (alerts.yaml) and a Grafana dashboard
-// (dashboard.json), which work with any program that uses idemotel. See docs/how-to/monitor.md.
+// (dashboard.json), which work with any program that uses idemotel. See docs/how-to/operate.md#metrics.
 package main
 
 import (

@@ -28,7 +28,7 @@ import (
 // benchmark.
 const recordsEnv = "IDEM_BENCH_RECORDS"
 
-// connections is the size of a pool, as in docs/reference/sql.md.
+// connections is the size of a pool, as in docs/reference/stores.md#sql-databases.
 const connections = 20
 
 type sqlServer struct {

@@ -28,7 +28,7 @@ import (
 const unknownOutcomes = 2000
 
 // BenchmarkUnknown lists 2,000 unknown outcomes among 100,000 and a million finished records of the
-// same operation. "index" is the same table with the optional index of docs/how-to/monitor.md.
+// same operation. "index" is the same table with the optional index of docs/how-to/operate.md#metrics.
 // "live-MB" is the most that the heap holds between two of the listing's requests, beyond what it
 // held before.
 func BenchmarkUnknown(b *testing.B) {

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/fakes/failing"
 )
 
-// rule is a handler that either breaks or follows a rule in docs/how-to/keep-your-transaction.md.
+// rule is a handler that either breaks or follows a rule in docs/how-to/use-transactions.md#keep-your-own-transaction.
 type rule struct {
 	subtest string // one that finds the mistake, or "" if the run without faults does
 	finding string

@@ -289,7 +289,7 @@ func (f frame) do(ctx context.Context, a action, s subject, id string) error {
 
 // mayHide reports whether a function may continue after an error. If the function continues in a
 // caller's transaction, the database may autocommit the later statements; see
-// docs/how-to/write-exactly-once.md. PostgreSQL and MongoDB do not.
+// docs/how-to/use-transactions.md#use-idems-transaction. PostgreSQL and MongoDB do not.
 func (f frame) mayHide() bool {
 	return !f.callers || f.name == "postgres" || strings.HasPrefix(f.name, "mongo")
 }

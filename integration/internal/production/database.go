@@ -1,5 +1,5 @@
 // Package production makes set-ups for tests as companies have them: clients with the tracers of
-// OpenTelemetry, a login that gets only the rights of docs/reference/servers.md, and only by SET
+// OpenTelemetry, a login that gets only the rights of docs/reference/stores.md#privileges, and only by SET
 // ROLE, and tables that were loaded from a dump of the schema.
 package production
 

@@ -146,7 +146,7 @@ func TestFunctionGuidesCronJobDoesNotChargeAgainAfterAnOutage(t *testing.T) {
 	})
 }
 
-// WithOwnTransaction rejects a rerun window, and both its error and keep-your-transaction.md
+// WithOwnTransaction rejects a rerun window, and both its error and use-transactions.md
 // recommend this nested call instead.
 func TestNestedChargeGivesAnEnlistedHandlerARerunWindow(t *testing.T) {
 	t.Parallel()
@@ -155,7 +155,7 @@ func TestNestedChargeGivesAnEnlistedHandlerARerunWindow(t *testing.T) {
 		account, provider := newAccount(t), new(forgetful.Provider)
 		retention := idem.WithRetention(7 * 24 * time.Hour)
 		_, err := idem.New("requests", account.store, idem.AtLeastOnce, idem.WithOwnTransaction(), retention, idem.WithRerunWindow(23*time.Hour))
-		testenv.WantMessage(t, err, "nested call on another operation", "lets earlier requests charge again", "keep-your-transaction.md#rules")
+		testenv.WantMessage(t, err, "nested call on another operation", "lets earlier requests charge again", "use-transactions.md#rules-for-enlist")
 
 		requests := stores.Operation(t, "requests", account.store, idem.AtLeastOnce, idem.WithOwnTransaction(), retention)
 		protect, err := idemhttp.New(requests, idemhttp.WithPrincipal(customerOf))

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// See "Locks" in write-exactly-once.md.
+// See "What your transaction can notice" in use-transactions.md.
 func TestReplayedKeyIsForgottenOnlyIfItsTransactionCommits(t *testing.T) {
 	t.Parallel()
 	store, db := allstores.SQL(t, testenv.MySQL)

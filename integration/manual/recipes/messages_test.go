@@ -136,7 +136,7 @@ func TestMessageAboutStepNamesKeepsTheFailedCallFromPayingAgain(t *testing.T) {
 				return nil
 			}, idem.On(invoices))
 		}
-		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "use-steps.md#name-the-steps")
+		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "use-steps-and-jobs.md#name-the-steps")
 
 		if follows {
 			must(s.bank.pay("manually", "B"))

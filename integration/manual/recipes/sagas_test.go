@@ -88,8 +88,7 @@ func TestSagaContinuesFromItsSettledPayment(t *testing.T) {
 	}
 }
 
-// See "When a call stays unfinished" in use-steps.md, and "Resolve a stuck order" in
-// build-a-paid-service.md.
+// See "When a call stays unfinished" in use-steps-and-jobs.md.
 func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -128,7 +127,7 @@ func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	}
 }
 
-// use-steps.md tells operators to check their own tables, because idem show can miss a StepOn that
+// use-steps-and-jobs.md tells operators to check their own tables, because idem show can miss a StepOn that
 // committed.
 func TestStepThatCommittedJustBeforeACrashIsNotBookedAgain(t *testing.T) {
 	t.Parallel()
@@ -147,7 +146,7 @@ func TestStepThatCommittedJustBeforeACrashIsNotBookedAgain(t *testing.T) {
 	expect(t, "charges", s.bank.charges(), "tea")
 }
 
-// See "Handle an erasure request" in erase-personal-data.md.
+// See "Erase personal data" in operate.md.
 func TestErasureLeavesTheLedgerAlone(t *testing.T) {
 	t.Parallel()
 	scope := idem.WithScope("pay out")
@@ -197,7 +196,7 @@ func (s *shop) rowsWith(text string) string {
 	return s.text("SELECT count(*) FROM idem_records WHERE position($1 IN scope || id || coalesce(outcome, '')) > 0", []byte(text))
 }
 
-// See "Results" in replays.md.
+// See "What a duplicate receives" in protect-a-function.md.
 func TestCorruptedOutcomeIsReplacedWithoutRunningAgain(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)

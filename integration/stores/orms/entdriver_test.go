@@ -12,7 +12,7 @@ import (
 )
 
 // entOn returns a driver that sends each statement to the transaction in its context, or else to
-// the pool. docs/how-to/write-exactly-once.md tells readers to copy this file.
+// the pool. docs/how-to/use-transactions.md#use-idems-transaction tells readers to copy this file.
 func entOn(db *entsql.Driver) dialect.Driver { return entDriver{db} }
 
 type entDriver struct{ *entsql.Driver }

@@ -22,7 +22,7 @@ import (
 )
 
 // The SQL stores have WithPassiveHooks. Without it, a leased claim waits in the server for a
-// transaction of its own process, and loses that time from its lease; see docs/reference/sql.md.
+// transaction of its own process, and loses that time from its lease; see docs/reference/stores.md#sql-databases.
 // The random programs run with the option and without it.
 
 // conformancePoolSize keeps the suite below the 400 connections that PostgreSQL allows all packages

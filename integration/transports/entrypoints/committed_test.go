@@ -31,7 +31,7 @@ type commitExpectation struct {
 	afterLostReply string // the first delivery, if the handler's retry loop misses the reply to its commit
 	redelivery     string
 
-	// givesUpAfterLostReply marks the exception that keep-your-transaction.md describes. Enlist's
+	// givesUpAfterLostReply marks the exception that use-transactions.md describes. Enlist's
 	// error is an ErrConfig, so the message becomes a dead letter, although it was paid. The test
 	// then sends it again, as an operator would.
 	givesUpAfterLostReply bool

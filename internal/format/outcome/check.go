@@ -9,7 +9,7 @@ import (
 	"github.com/idem-go/idem/internal/value/shape"
 )
 
-const replaysPage = "https://github.com/idem-go/idem/blob/main/docs/reference/replays.md"
+const replaysPage = "https://github.com/idem-go/idem/blob/main/docs/how-to/protect-a-function.md"
 
 // CheckType returns an error if c would mishandle nearly every value of type t. Checking values
 // finds more, but then a program whose tests send no duplicate would find out in production.

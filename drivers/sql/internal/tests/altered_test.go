@@ -52,7 +52,7 @@ const (
 )
 
 var alterations = []alteration{
-	// docs/reference/servers.md allows these.
+	// docs/reference/stores.md#privileges allows these.
 	{
 		name: "optional columns and an index", servers: onAllServers,
 		change: alterTable + `ADD note text, ADD created timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP,

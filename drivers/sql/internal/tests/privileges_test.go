@@ -14,7 +14,7 @@ import (
 )
 
 // restricted opens the table of b as a user who only has the privileges that calls need, according
-// to docs/reference/servers.md.
+// to docs/reference/stores.md#privileges.
 func (s server) restricted(t *testing.T, b *testStore) *testStore {
 	t.Helper()
 	user := "plain_" + strings.ToLower(newID()[:8])

@@ -70,7 +70,7 @@ func TestExposedTableIsRefusedUntilTheAdviceIsFollowed(t *testing.T) {
 		t.Errorf("after the REVOKE: got %v, want a private table", err)
 	}
 
-	// docs/reference/servers.md has this policy.
+	// docs/reference/stores.md#privileges has this policy.
 	b.db.MustExec(expose + `; ALTER TABLE records ENABLE ROW LEVEL SECURITY;
 		DO $$ BEGIN EXECUTE format('CREATE POLICY service ON records USING (session_user = %L)', session_user); END $$`)
 	testenv.Must(t, testenv.ErrorOf(verify(b.Store, driver.ExactlyOnce)))

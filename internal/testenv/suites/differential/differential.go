@@ -95,7 +95,7 @@ func (b *Bank) CheckUnrelatedCalls(t *testing.T, ways []Way) {
 	}
 }
 
-// isDocumentedException reports whether docs/how-to/write-exactly-once.md warns about the
+// isDocumentedException reports whether docs/how-to/use-transactions.md#use-idems-transaction warns about the
 // combination.
 func (b *Bank) isDocumentedException(p *Pattern, w *Way) bool {
 	if b.Server == testenv.Postgres {
