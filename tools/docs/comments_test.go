@@ -11,7 +11,7 @@ import (
 
 func TestCommentMayHaveOnlyLinksThatAReaderCanFollow(t *testing.T) {
 	t.Parallel()
-	const page = "docs/reference/sql.md"
+	const page = "docs/reference/stores.md"
 	const definition = "[idem.New]\n\n[idem.New]: https://pkg.go.dev/" + module
 
 	for _, c := range []struct{ comment, want string }{
