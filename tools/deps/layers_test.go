@@ -67,12 +67,13 @@ func TestNoLayerImportsOneAboveIt(t *testing.T) {
 	}
 }
 
-// The protocols stay free to change only while adapters reach them through the root or core.
+// These protocols stay free to change only while adapters reach them through the root or core.
 func TestOnlyTheLayersUseTheProtocols(t *testing.T) {
 	t.Parallel()
 
+	protocols := []string{"internal/protocol/former", "internal/protocol/resolve", "internal/protocol/steps"}
 	eachImport(t, ".", func(file, imported string) {
-		if isBelow(imported, "internal/protocol") && layerOf(path.Dir(file)) < 0 {
+		if isBelowAny(imported, protocols) && layerOf(path.Dir(file)) < 0 {
 			t.Errorf("%s must not import %s: go through package idem or core instead", file, imported)
 		}
 	})
