@@ -26,6 +26,10 @@ var (
 
 // TestOnAWS runs concurrent debits of one item and the conformance suite on the real service. No
 // proxy serializes its requests, so they can really conflict.
+//
+// Besides the store's own actions, it needs CreateTable, UpdateTimeToLive, and DeleteTable on
+// tables whose names start with idem_test_. If you interrupt it, delete the remaining tables
+// yourself. To run only the debits, pass -run=TestOnAWS/Contention.
 func TestOnAWS(t *testing.T) { //nolint:paralleltest // see TestConformance
 	if !*onAWS {
 		t.Skip("it needs an AWS account and the -aws flag")

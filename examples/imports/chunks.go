@@ -21,7 +21,7 @@ const ChunkSize = 5000
 
 // InChunks calls insert for each chunk of rows that the import with this name hasn't committed yet,
 // and stops at the first error. op must be ExactlyOnce. The chunks are compared as JSON, so a row's
-// fields must be exported and have no `json:"-"` tag.
+// text must be valid UTF-8, and its fields must be exported and have no `json:"-"` tag.
 //
 // insert must ignore a row that's already in the table, because it receives that row again if an
 // edit moves the chunks, or if a rerun comes after the operation's retention.

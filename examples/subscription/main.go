@@ -1,5 +1,18 @@
 // Command subscription charges a card, records the subscription once, and emails a receipt. It
 // reads a PostgreSQL connection string from DATABASE_URL.
+//
+// If an order outlasts its rerun window, its outcome becomes unknown. Unless its "charge" step
+// finished, ask the provider about the key that "idem show KEY --step charge --purpose provider"
+// prints. Then run "idem resolve KEY":
+//
+//   - If the step finished, fix whatever kept the subscription from being recorded, and pass
+//     --not-run.
+//   - If it didn't finish but the card was charged, record the subscription and send the receipt
+//     manually, and pass --succeeded '"CHARGE_ID"'.
+//   - If there was no charge and the customer still wants the order, pass --not-run, and Resume
+//     charges the card.
+//   - If there was no charge or you refunded it, pass --failed canceled, and the client receives a
+//     410.
 package main
 
 import (

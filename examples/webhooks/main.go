@@ -14,6 +14,11 @@
 // http.TimeoutHandler around the outermost router. If you raise maxBody, you may need longer timeouts
 // too. The first ignored event in each process logs a harmless "empty transaction" warning.
 //
+// A delivery that times out receives a 503, and one whose write fails receives a 500. Both are
+// rolled back, so a redelivery runs the handler again, but if the sender gave up, ask it to resend
+// the event. With idem.WithLoadShedding(time.Second), a delivery can wait about six seconds, and a
+// larger burst loses events unless the sender retries.
+//
 // This file is the complete program. Each of the other files replaces part of it for a different
 // kind of work or sender.
 package main
