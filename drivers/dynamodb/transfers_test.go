@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -94,7 +95,10 @@ func killAtRequest(t *testing.T, task transferTask, n int32, deliver bool) {
 	task.Endpoint = proxy.URL
 	reached, dead := make(chan struct{}), make(chan struct{})
 	var sent atomic.Int32
-	proxy.Inject(func(dynamo.Request) dynamo.Fault {
+	proxy.Inject(func(r dynamo.Request) dynamo.Fault {
+		if strings.HasPrefix(r.Operation, "Describe") { // the first call verifies the table
+			return dynamo.NoFault
+		}
 		current := sent.Add(1)
 		if current < n {
 			return dynamo.NoFault
@@ -146,6 +150,8 @@ func TestTransfersHappenOnceAndNeverOverdraw(t *testing.T) {
 		var err error
 		banks[i], err = newBank(tab.open(t), accounts, &published)
 		testenv.Must(t, err)
+		// Once the test moves the stores' clock away from the server's, Verify would refuse it.
+		testenv.Must(t, errors.Join(banks[i].payments.Verify(ctx), banks[i].jobs.Verify(ctx)))
 	}
 
 	// Moving the clock ends the holds of dead processes, and also lets duplicates overtake runs

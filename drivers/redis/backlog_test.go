@@ -56,7 +56,7 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it fills a large table")
 	backlog.WantConstantCost(t, 20, func() backlog.Store {
-		b := setupOn(t, spawn(t).dial())
+		b := setupOn(t, spawn(t, "--appendonly", "yes").dial()) // jobs need it
 		return backlog.Store{Driver: b.Store, Copy: b.copyCalls, Reads: b.reads}
 	})
 }
