@@ -3,8 +3,10 @@ package admin
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/parallel"
 	"github.com/idem-go/idem/internal/engine"
 )
 
@@ -51,17 +53,36 @@ func (s *Store) EraseTombstones(ctx context.Context, progress func(records int))
 		if err != nil {
 			return tombstones, err
 		}
-		for i := range listed.Records {
-			p := driver.ResolveParams{Key: listed.Records[i].Key, Action: driver.ResolveErase, Format: engine.RecordFormat}
-			if _, err := resolver.Resolve(ctx, p); err != nil {
-				return tombstones, err
-			}
-			tombstones++
-			progress(1)
+		erased, err := eraseOutcomes(ctx, resolver, listed.Records)
+		tombstones += erased
+		progress(erased)
+		if err != nil {
+			return tombstones, err
 		}
 		if listed.Next == "" {
 			return tombstones, nil
 		}
 		page.After = listed.Next
 	}
+}
+
+// eraseOutcomes sends no more requests once one fails, and returns how many succeeded.
+func eraseOutcomes(ctx context.Context, r driver.Resolver, records []driver.Record) (int, error) {
+	var erased atomic.Int64
+	var failure atomic.Pointer[error]
+	parallel.Each(len(records), maxConcurrentChanges, func(i int) {
+		if failure.Load() != nil {
+			return
+		}
+		p := driver.ResolveParams{Key: records[i].Key, Action: driver.ResolveErase, Format: engine.RecordFormat}
+		if _, err := r.Resolve(ctx, p); err != nil {
+			failure.CompareAndSwap(nil, &err)
+			return
+		}
+		erased.Add(1)
+	})
+	if err := failure.Load(); err != nil {
+		return int(erased.Load()), *err
+	}
+	return int(erased.Load()), nil
 }

@@ -9,6 +9,15 @@ type goroutineExit struct {
 	calledGoexit bool // it called runtime.Goexit
 }
 
+// Each is [Groups] with a group for each index below n.
+func Each(n, limit int, handle func(i int)) {
+	groups := make([][]int, n)
+	for i := range groups {
+		groups[i] = []int{i}
+	}
+	Groups(groups, limit, handle)
+}
+
 // Groups calls handle for each index in groups and waits for all of the calls to return. Indexes
 // within a group are handled sequentially, while up to limit groups run concurrently. If handle
 // panics or calls [runtime.Goexit], the rest of its group is skipped, and the panic or exit is
