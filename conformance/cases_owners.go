@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"bytes"
 	"strings"
 	"time"
 
@@ -30,8 +31,15 @@ var ownerCases = []testCase{
 	},
 	{
 		"owners/records-show-their-owner",
-		"Inspect and List return the claim's Owner for a claimed, completed, or uncertain record, and an empty Owner for a released one.",
+		"Inspect and List return the claim's Owner for a claimed, completed, or uncertain record, and an empty Owner for one that was " +
+			"released without KeepOwner.",
 		needs{declaresLeases, isInspector}, recordsShowTheOwner,
+	},
+	{
+		"owners/release-can-keep-the-owner",
+		"After a release with KeepOwner, with or without NotBegun or an Input, Inspect returns the claim's Owner, and the next claim is " +
+			"granted as after any other release, but the Owner doesn't outlast a later release without KeepOwner.",
+		needs{declaresLeases, isInspector}, releaseCanKeepTheOwner,
 	},
 	{
 		"owners/transaction-stores-its-owner",
@@ -125,6 +133,54 @@ func recordsShowTheOwner(s *suite) {
 		if r := s.listRecords(driver.ListParams{Scope: p.Key.Scope, Limit: 10})[p.Key]; r.Owner != c.owner {
 			s.Errorf("List shows the owner %q of a record in %v, want %q", r.Owner, c.state, c.owner)
 		}
+	}
+}
+
+func releaseCanKeepTheOwner(s *suite) {
+	releases := map[string]driver.ReleaseParams{"after a run": {}}
+	if declaresNotBegun.isMet(s) {
+		releases["not begun"] = driver.ReleaseParams{NotBegun: true}
+	}
+	if isResumer.isMet(s) {
+		releases["unfinished"] = driver.ReleaseParams{Unfinished: true}
+	}
+
+	for name, release := range inKeyOrder(releases) {
+		p := withOwner(s.claimParams(), "first")
+		p.Key = key(name)
+		p.Fingerprint = fingerprint("mine")
+		p.KeepSteps = isStepKeeper.isMet(s)
+		if release.Unfinished {
+			p.Input = []byte("input")
+		}
+		first := s.wantGranted(p)
+		s.releaseKeepingOwner(p, release)
+		s.releaseKeepingOwner(p, release) // as after a lost reply
+		if r := s.wantState(p, driver.StateReleased); r.Owner != p.Owner {
+			s.Errorf("%s: Inspect shows the owner %q after a release with KeepOwner, want %q", name, r.Owner, p.Owner)
+		}
+
+		p = withOwner(p, "second")
+		next := s.wantGranted(p)
+		if next.Generation != first.Generation || next.StepsKept != first.StepsKept ||
+			!bytes.Equal(next.Fingerprint, p.Fingerprint) || !bytes.Equal(next.Input, first.Input) {
+			s.Errorf("%s: the next claim returned %+v, want the Generation, StepsKept, Fingerprint, and Input of the first", name, next)
+		}
+		s.release(p)
+		if r := s.wantState(p, driver.StateReleased); r.Owner != "" {
+			s.Errorf("%s: Inspect shows the owner %q after a later release without KeepOwner, want none", name, r.Owner)
+		}
+	}
+}
+
+// releaseKeepingOwner sends r with KeepOwner, and with p's key and token.
+func (s *suite) releaseKeepingOwner(p driver.ClaimParams, r driver.ReleaseParams) {
+	r.Key = p.Key
+	r.Token = p.Token
+	r.Keep = overdueRetention
+	r.KeepOwner = true
+	if _, err := s.d.Release(s.ctx, r); err != nil {
+		s.Fatalf("Release returned %v", err)
 	}
 }
 

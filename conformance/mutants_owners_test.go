@@ -37,6 +37,14 @@ var ownerFaults = []fault{
 		m.tamper(p.Key, func(r *tiny.Record) { r.Owner = before })
 		return res, err
 	}},
+	{name: "ignores KeepOwner", release: func(_ *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+		p.KeepOwner = false
+		return next(p)
+	}},
+	{name: "ignores KeepOwner if the function didn't begin", release: func(_ *mutant, p driver.ReleaseParams, next releaseNext) (driver.ReleaseResult, error) {
+		p.KeepOwner = p.KeepOwner && !p.NotBegun
+		return next(p)
+	}},
 	{name: "truncates owners at a line break", claim: func(_ *mutant, p driver.ClaimParams, next claimNext) (driver.ClaimResult, error) {
 		p.Owner, _, _ = strings.Cut(p.Owner, "\n")
 		return next(p)

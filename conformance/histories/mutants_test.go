@@ -100,6 +100,13 @@ var mutants = map[string]mutant{
 	"takes over despite a different fingerprint": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.tamper(p.Key, func(r *tiny.Record) { r.Fingerprint = nil })
 	}},
+	"takes a fingerprint's ignored bit for another version": {claim: func(m mutant, p *driver.ClaimParams) {
+		m.tamper(p.Key, func(r *tiny.Record) {
+			if len(r.Fingerprint) > 0 && len(p.Fingerprint) > 0 && r.Fingerprint[0] != p.Fingerprint[0] {
+				r.Fingerprint = nil
+			}
+		})
+	}},
 	"never takes over": {claim: func(m mutant, p *driver.ClaimParams) {
 		m.tamper(p.Key, func(r *tiny.Record) {
 			if r.State == driver.StateClaimed && r.Token != p.Token {

@@ -25,8 +25,8 @@ const (
 var injectedFaults = []faults.CallFault{{Before: true}, {After: true}, {After: true}, {Delay: 3 * time.Millisecond}}
 
 // fingerprints lists the fingerprints that claims choose from. One is repeated, so that claims
-// often match.
-var fingerprints = []string{"v1: a", "v1: a", "v1: a", "v1: b", "", "v2: a"}
+// often match, and one has the bit that [driver.SameFingerprint] ignores in a prefix.
+var fingerprints = []string{"v1: a", "v1: a", "v1: a", "v1: b", "\xf61: c", "", "v2: a"}
 
 // history records the calls made for one key.
 type history struct {

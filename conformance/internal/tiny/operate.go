@@ -42,6 +42,12 @@ func (r Record) toDriverRecord(k driver.Key, now time.Time) driver.Record {
 	rec.Unfinished = unfinished && state != driver.StateUncertain
 	if state == driver.StateClaimed {
 		rec.LeaseLeft = timeLeft(now, end)
+	}
+	rec.CheckWindow(r.retentionStart(), now)
+	if state == driver.StateClaimed {
+		if !rec.UnknownSince.IsZero() {
+			rec.LifeLeft = timeLeft(now, addRetention(end, r.Retention))
+		}
 		return rec
 	}
 	rec.LifeLeft = timeLeft(now, end)
@@ -65,7 +71,7 @@ func (s *Store) List(_ context.Context, p driver.ListParams) (driver.ListResult,
 	var all []driver.Record
 	for k, r := range s.Records {
 		rec := r.toDriverRecord(k, now)
-		if rec.State == 0 || p.Scope != "" && k.Scope != p.Scope || p.State != 0 && rec.State != p.State || k.String() <= p.After {
+		if rec.State == 0 || p.Scope != "" && k.Scope != p.Scope || !rec.Matches(p.State) || k.String() <= p.After {
 			continue
 		}
 		all = append(all, rec)

@@ -56,7 +56,7 @@ func (p *program) claim() {
 	c := driver.ClaimParams{
 		Key:         p.key,
 		Token:       driver.Token{byte(len(p.tokens) + 1)},
-		Fingerprint: []byte(oneOf(p, "v001a", "v001a", "v001a", "v001b", "")),
+		Fingerprint: []byte(oneOf(p, "v001a", "v001a", "v001a", "v001b", "\xf6001c", "")),
 		Owner:       oneOf(p, "one", "other"),
 		Lease:       p.duration(),
 		OnLapse:     driver.TakeOver,
@@ -127,6 +127,7 @@ func (p *program) complete() {
 func (p *program) release() {
 	c := driver.ReleaseParams{
 		Key: p.key, Token: p.token(), Keep: oneOf(p, long, 2*long), Unfinished: oneOf(p, true, false), NotBegun: oneOf(p, true, false),
+		KeepOwner: oneOf(p, true, false),
 	}
 	p.log = append(p.log, fmt.Sprintf("Release %+v", c))
 
