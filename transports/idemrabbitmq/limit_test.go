@@ -1,0 +1,196 @@
+package idemrabbitmq_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/idemrabbitmq"
+)
+
+const deliveryLimit = 2
+
+var errProviderDown = idem.Transient(errors.New("the provider is down"))
+
+func savingInto(reasons *[]error) idemrabbitmq.DeadLetters {
+	return idemrabbitmq.DeadLetters{DeliveryLimit: deliveryLimit, Save: func(ctx context.Context, _ amqp.Delivery, reason error) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		*reasons = append(*reasons, reason)
+		return nil
+	}}
+}
+
+func TestMessageOfAQuorumQueueIsHandledOrSavedButNeverBoth(t *testing.T) {
+	t.Parallel()
+	for name, settle := range settlers {
+		for failures, wantSaved := range map[int]int{deliveryLimit: 0, deliveryLimit + 1: 1} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				ch, orders, exchanged := queues(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": deliveryLimit})
+				publishOrder(t, ch, orders)
+				runs, paid := 0, 0
+				handle := quietHandler(t, idemrabbitmq.MessageID, func(context.Context, amqp.Delivery) error {
+					runs++
+					if runs <= failures {
+						return errProviderDown
+					}
+					paid++
+					return nil
+				})
+
+				var saved []error
+				for range deliveryLimit + 1 {
+					testenv.Must(t, settle(t.Context(), nextOrder(t, ch, orders), handle, savingInto(&saved)))
+				}
+				wantNoOrder(t, ch, orders)
+				wantNoOrder(t, ch, exchanged) // the broker didn't give up on it
+				if len(saved) != wantSaved || paid != 1-wantSaved {
+					t.Errorf("after %d failures, got %d payments and the dead letters %v", failures, paid, saved)
+				}
+			})
+		}
+	}
+}
+
+func quietHandler[M any](t *testing.T, key idem.KeyFunc[M], fn func(context.Context, M) error) func(context.Context, M) idemqueue.Decision {
+	t.Helper()
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+	handle, err := idemqueue.Handler(op, "charge", key, fn)
+	testenv.Must(t, err)
+	return handle
+}
+
+// settlement records what a consumer told the broker.
+type settlement string
+
+func (s *settlement) Ack(uint64, bool) error { *s += "ack"; return nil }
+
+func (s *settlement) Nack(tag uint64, _, requeue bool) error { return s.Reject(tag, requeue) }
+
+func (s *settlement) Reject(_ uint64, requeue bool) error {
+	*s += map[bool]settlement{true: "requeue", false: "reject"}[requeue]
+	return nil
+}
+
+func lastDelivery(s *settlement) amqp.Delivery {
+	return amqp.Delivery{Acknowledger: s, MessageId: "order-7", Redelivered: true, Headers: amqp.Table{"x-delivery-count": int64(deliveryLimit)}}
+}
+
+func TestLastDeliveryWaitsForItsKeyToFinishElsewhere(t *testing.T) {
+	t.Parallel()
+	for _, otherResult := range []error{nil, errProviderDown} {
+		synctest.Test(t, func(t *testing.T) {
+			paid := 0
+			handleID := quietHandler(t, idem.KeyOf(func(id string) string { return id }), func(ctx context.Context, _ string) error {
+				if attempt, _ := idem.FromContext(ctx); attempt.Number() == 1 {
+					time.Sleep(10 * time.Minute)
+					if otherResult != nil {
+						return otherResult
+					}
+				}
+				paid++
+				return nil
+			})
+			var other sync.WaitGroup
+			other.Go(func() { handleID(t.Context(), "order-7") })
+			synctest.Wait()
+
+			var (
+				told  settlement
+				saved []error
+			)
+			decoding := func(ctx context.Context, m amqp.Delivery) idemqueue.Decision { return handleID(ctx, m.MessageId) }
+			testenv.Must(t, idemrabbitmq.Handle(t.Context(), lastDelivery(&told), decoding, savingInto(&saved)))
+			other.Wait()
+			if paid != 1 || len(saved) > 0 || told != "ack" {
+				t.Errorf("the other run returned %v: got %d payments, the dead letters %v, and %q", otherResult, paid, saved, told)
+			}
+		})
+	}
+}
+
+func TestLastDeliveryIsSavedAlthoughItsHandlerUsedUpItsTime(t *testing.T) {
+	t.Parallel()
+	for name, settle := range settlers {
+		for ending, limit := range map[string]func(context.Context) (context.Context, context.CancelFunc){
+			"deadline": func(ctx context.Context) (context.Context, context.CancelFunc) {
+				return context.WithTimeout(ctx, time.Second)
+			},
+			"stop": func(ctx context.Context) (context.Context, context.CancelFunc) {
+				ctx, stop := context.WithCancel(ctx)
+				time.AfterFunc(time.Second, stop)
+				return ctx, stop
+			},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := limit(t.Context())
+				defer cancel()
+				handle := quietHandler(t, idemrabbitmq.MessageID, func(ctx context.Context, _ amqp.Delivery) error {
+					<-ctx.Done()
+					return ctx.Err()
+				})
+
+				var (
+					told  settlement
+					saved []error
+				)
+				testenv.Must(t, settle(ctx, lastDelivery(&told), handle, savingInto(&saved)))
+				if len(saved) != 1 || told != "ack" {
+					t.Errorf("%s after a %s: got the dead letters %v and %q, want one and an ack", name, ending, saved, told)
+				}
+			})
+		}
+	}
+}
+
+func TestLastDeliveryOutlastsItsDeadlineWhileSaveFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		recovers := time.Now().Add(10 * time.Minute)
+		dead := idemrabbitmq.DeadLetters{DeliveryLimit: deliveryLimit, Save: func(context.Context, amqp.Delivery, error) error {
+			if time.Now().Before(recovers) {
+				return errors.New("the archive is down")
+			}
+			return nil
+		}}
+
+		var told settlement
+		handle := failingHandler(t, idem.AtLeastOnce, errProviderDown, new(int))
+		testenv.Must(t, idemrabbitmq.Handle(idemqueue.ContextWithLogger(ctx, slog.New(slog.DiscardHandler)), lastDelivery(&told), handle, dead))
+		if told != "ack" || time.Now().Before(recovers) {
+			t.Errorf("got %q with %v of the outage left, want an ack after it", told, time.Until(recovers))
+		}
+	})
+}
+
+func TestQueueWithoutAnExchangeMustStateItsDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	save := savingInto(new([]error)).Save
+	for name, settle := range settlers {
+		for advice, dead := range map[string]idemrabbitmq.DeadLetters{
+			"20 by default on RabbitMQ 4":          {Save: save},
+			"invalid DeadLetters.DeliveryLimit -2": {Save: save, DeliveryLimit: -2},
+		} {
+			var told settlement
+			err := settle(t.Context(), lastDelivery(&told), failingHandler(t, idem.AtLeastOnce, errProviderDown, new(int)), dead)
+			testenv.WantMessage(t, err, advice)
+			if !errors.Is(err, idem.ErrConfig) || told != "" {
+				t.Errorf("%s: got %v and %q, want ErrConfig and an untouched message", name, err, told)
+			}
+		}
+	}
+}
