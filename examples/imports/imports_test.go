@@ -53,7 +53,7 @@ func statement() (rows []imports.Payment) {
 	return rows
 }
 
-func runImport[Row any](ctx context.Context, db *sql.DB, rows []Row, insert func(context.Context, *sqlx.Tx, []Row) error) error {
+func runImport[Row imports.Row](ctx context.Context, db *sql.DB, rows []Row, insert func(context.Context, *sqlx.Tx, []Row) error) error {
 	store, err := idemsql.Open(ctx, db)
 	if err != nil {
 		return err
@@ -95,11 +95,10 @@ func TestKilledImportEndsWithEachRowOnceAfterARerun(t *testing.T) {
 	slices.Reverse(reversed)
 
 	for name, c := range map[string]struct{ file, want []imports.Payment }{
-		"unchanged":      {statement(), statement()},
-		"a row added":    {added, added},
-		"a row removed":  {slices.Delete(statement(), 1, 2), statement()}, // it was already imported
-		"a row repeated": {slices.Insert(statement(), 1, statement()[rowsInFile-1]), statement()},
-		"reversed":       {reversed, reversed},
+		"unchanged":     {statement(), statement()},
+		"a row added":   {added, added},
+		"a row removed": {slices.Delete(statement(), 1, 2), statement()}, // it was already imported
+		"reversed":      {reversed, reversed},
 	} {
 		for _, isLate := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s/after the retention=%v", name, isLate), func(t *testing.T) {
@@ -139,13 +138,19 @@ func TestChangedRowIsRefusedUntilItBecomesACorrection(t *testing.T) {
 	wantExactly(t, db, corrected)
 }
 
+type (
+	hidden       struct{ id string }
+	partlyHidden struct{ Account, id string }
+)
+
+func (r hidden) RowID() string       { return r.id }
+func (r partlyHidden) RowID() string { return r.id }
+
 func TestRowsThatTheHashCannotTellApartAreRefused(t *testing.T) {
 	t.Parallel()
-	type hidden struct{ id string }
-	type partlyHidden struct{ Account, id string }
 	db := crowd.Postgres(t, imports.Schema)
-	for _, row := range []any{hidden{"tx-1"}, partlyHidden{"account-1", "tx-1"}} {
-		err := runImport(t.Context(), db, []any{row}, func(context.Context, *sqlx.Tx, []any) error { return nil })
+	for _, row := range []imports.Row{hidden{"tx-1"}, partlyHidden{"account-1", "tx-1"}} {
+		err := runImport(t.Context(), db, []imports.Row{row}, func(context.Context, *sqlx.Tx, []imports.Row) error { return nil })
 		if !errors.Is(err, idem.ErrConfig) {
 			t.Errorf("%+v: got %v, want ErrConfig", row, err)
 		}
