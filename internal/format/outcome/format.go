@@ -140,11 +140,33 @@ func (f *Format) encodeFailure(key driver.Key, c codec.Codec, failure error, sho
 			rest = longer
 		}
 	}
-	stored, err = f.seal(key, append(envelope.AppendHeader(nil, envelope.Failure, c.Name(), first, text), rest...))
-	if err != nil {
-		return envelope.Close(envelope.AppendHeader(nil, envelope.Failure, "", "", "")), nil, err
+
+	for _, form := range (failureForm{first, text, rest}).shrinking(len(known)) {
+		stored, err = f.seal(key, append(envelope.AppendHeader(nil, envelope.Failure, c.Name(), form.firstError, form.text), form.errors...))
+		if err != nil {
+			break
+		}
+		if !f.exceedsStoreLimit(len(stored)) {
+			return stored, omissions, nil
+		}
 	}
-	return stored, omissions, nil
+	return envelope.Close(envelope.AppendHeader(nil, envelope.Failure, "", "", "")), nil, err
+}
+
+// failureForm is one way to store a failure.
+type failureForm struct {
+	firstError string // the name of the first registered error, or else the failure's type
+	text       string
+	errors     []byte // the encoded registered errors
+}
+
+// shrinking returns f and its smaller forms, for a store whose limit is too low even for a
+// shortened failure. The message goes before any error that a caller could match.
+func (f failureForm) shrinking(registeredErrors int) []failureForm {
+	if registeredErrors > 1 {
+		return []failureForm{f, {f.firstError, "", f.errors}, {f.firstError, "", nil}}
+	}
+	return []failureForm{f, {f.firstError, f.text, nil}, {f.firstError, "", nil}}
 }
 
 // failureFitsWhole reports whether a failure whose message and errors total n bytes can be stored
