@@ -21,6 +21,8 @@ func isRespelled(a, b reflect.Value) bool {
 		return bytes.Equal(a.Bytes(), b.Bytes()) || haveSameJSON(a, b)
 	case t.Kind() == reflect.Struct && t.String() == "pgtype.Numeric": // 4000 is read as 4e3
 		return haveSameJSON(a, b)
+	case isJSONColumn(t):
+		return isRespelledJSONColumn(a, b)
 	case t == reflect.TypeFor[url.URL]():
 		x, _ := reflect.TypeAssert[url.URL](a)
 		y, _ := reflect.TypeAssert[url.URL](b)
