@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/internal/value/shape"
@@ -13,7 +15,10 @@ import (
 // that the copy is faithful.
 type Loss struct {
 	Path        string // such as "shop.Receipt.cents"
+	Unexported  bool   // the path leads through an unexported field
 	Undecodable bool   // the part's type rejects its own encoding
+	Panic       error  // set if it does so by panicking
+	Tag         string // the struct tag with which the codec skips a field
 }
 
 // findLoss decodes payload, the encoding of *v, and compares the copy with *v. It does no work if
@@ -28,11 +33,13 @@ func (f *Format) findLoss(t *Type, v any, payload []byte) Loss {
 	}
 
 	path, lost := "", true // a value that cannot be decoded is lost as a whole
-	err := Guard(func() error {
+	undecodable := false
+	panicked := Guard(func() error {
 		decoded := reflect.New(original.Type())
-		if err := t.lossyCodec.Decode(payload, decoded.Interface()); err != nil {
+		undecodable = t.lossyCodec.Decode(payload, decoded.Interface()) != nil
+		if undecodable {
 			path = t.undecodableFieldPath(original)
-			return err
+			return nil
 		}
 		path, lost = lossToReport(shape.Comparison{Tag: t.lossyCodec.Name(), Unchecked: f.Unchecked}, original, decoded.Elem())
 		return nil
@@ -40,7 +47,19 @@ func (f *Format) findLoss(t *Type, v any, payload []byte) Loss {
 	if !lost {
 		return Loss{}
 	}
-	return Loss{Path: BaseType(original.Type()).String() + removePathCycles(path), Undecodable: err != nil}
+	return Loss{
+		Path: BaseType(original.Type()).String() + removePathCycles(path), Unexported: hasUnexportedField(path),
+		Undecodable: undecodable || panicked != nil, Panic: panicked, Tag: t.lossyCodec.Name(),
+	}
+}
+
+// hasUnexportedField reports whether a path such as ".Lines[].cents" names an unexported field.
+func hasUnexportedField(path string) bool {
+	fields := strings.Split(path, ".")[1:]
+	return slices.ContainsFunc(fields, func(name string) bool {
+		first, _ := utf8.DecodeRuneInString(name)
+		return !unicode.IsUpper(first)
+	})
 }
 
 // lossToReport returns the path of the most serious loss, since only one is logged. A loss in a
