@@ -60,6 +60,7 @@ type warehouseOutage struct {
 	store              driver.Driver
 	ends               time.Time
 	charges, shipments atomic.Int64
+	retain             time.Duration // if it's set, the charge passes it to Attempt.Retain
 }
 
 // serve starts a version of the service, receives the order, and retries its job every hour for the
@@ -70,7 +71,10 @@ func (o *warehouseOutage) serve(t *testing.T, work string, d time.Duration, nest
 	orders := stores.Operation(t, "orders", o.store, idem.AtLeastOnce, quiet)
 	nested := stores.Operation(t, "payments", o.store, idem.AtLeastOnce, append(nestedOpts, quiet)...)
 
-	charge := func(context.Context, string) error {
+	charge := func(ctx context.Context, _ string) error {
+		if attempt, _ := idem.FromContext(ctx); o.retain > 0 {
+			testenv.Must(t, attempt.Retain(o.retain))
+		}
 		o.charges.Add(1)
 		return nil
 	}
@@ -101,10 +105,10 @@ func TestNestedWorkRepeatsOnlyIfAChosenRetentionEndsDuringTheOutage(t *testing.T
 		firstHours, afterward []idem.OperationOption
 		wantCharges           int64
 	}{
-		"default retention":        {nil, nil, 1},
-		"short retention":          {short, short, 11},
-		"long retention":           {long, long, 1},
-		"raised during the outage": {nil, long, 2},
+		"default retention":      {nil, nil, 1},
+		"short retention":        {short, short, 11},
+		"long retention":         {long, long, 1},
+		"option added too early": {nil, long, 2}, // which is why the manual begins with Attempt.Retain
 	} {
 		for work := range nestedWork {
 			t.Run(name+"/"+work, func(t *testing.T) {
@@ -123,5 +127,37 @@ func TestNestedWorkRepeatsOnlyIfAChosenRetentionEndsDuringTheOutage(t *testing.T
 				})
 			})
 		}
+	}
+}
+
+// The manual lengthens a nested retention with Attempt.Retain, and adds WithRetention only once the
+// earlier jobs have finished.
+func TestLengtheningANestedRetentionAsTheManualSaysRepeatsNoCharge(t *testing.T) {
+	t.Parallel()
+	const longer = 30 * day
+	for work := range nestedWork {
+		t.Run("stored before the change/"+work, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				o := &warehouseOutage{store: stores.Memory(t), ends: time.Now().Add(10 * day)}
+				o.serve(t, work, 6*time.Hour)
+				o.retain = longer
+				o.serve(t, work, 10*day)
+				expect(t, "shipments before the option is added", o.shipments.Load(), 1)
+				o.serve(t, work, time.Hour, idem.WithRetention(longer))
+				expect(t, "charges", o.charges.Load(), 1)
+			})
+		})
+		t.Run("stored after the change/"+work, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				o := &warehouseOutage{store: stores.Memory(t), ends: time.Now().Add(10 * day), retain: longer}
+				o.serve(t, work, time.Hour)
+				time.Sleep(9 * day) // nothing retries, as with a dead letter
+				o.serve(t, work, 2*day, idem.WithRetention(longer))
+				expect(t, "charges", o.charges.Load(), 1)
+				expect(t, "shipments", o.shipments.Load(), 1)
+			})
+		})
 	}
 }
