@@ -107,6 +107,9 @@ func TestAtMostOnceFunctionRunsOnceWhicheverReplyIsLost(t *testing.T) {
 				}})
 				op, err := idem.New("payments", store, idem.AtMostOnce)
 				testenv.Must(t, err)
+				requests.Store(lost) // the fault is for the call, which a failed check would refuse
+				testenv.Must(t, op.Verify(t.Context()))
+				requests.Store(0)
 
 				runs := 0
 				for range 2 {

@@ -133,6 +133,21 @@ func TestRenewalsShareABatchThatPassesAFlood(t *testing.T) {
 	})
 }
 
+func TestRenewalsWhoseBatchBreaksInAFloodJoinAnother(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {
+		t.Helper()
+		s := newFloodedStore(t, kind, time.Minute, 0)
+		s.mu.Lock()
+		s.replies["batch"] = []stagedReply{stagedFailure, stagedWrite}
+		s.replies["COMMIT"] = s.replies["batch"]
+		s.mu.Unlock()
+		if took := s.renewEach(10, sqlconn.UrgentPatience/11); took > minLeaseToBatch/3 {
+			t.Errorf("got a wait of %v, want the renewals to pass the flood", took)
+		}
+	})
+}
+
 func TestFullBatchesOfRenewalsPassAFloodTogether(t *testing.T) {
 	t.Parallel()
 	runStagedCases(t, floodedDialects, func(t *testing.T, kind Dialect) {

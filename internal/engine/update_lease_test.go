@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,15 +84,39 @@ func TestLeaseIsRenewedWhileItsOutcomeWaits(t *testing.T) {
 
 func TestLeaseIsRenewedWhileTheClientTimesOut(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		store := spy.New(t)
-		op := operationOn(t, store, idem.AtLeastOnce)
-		store.CompleteHook = failingAfter(3*time.Second, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded})
-		testenv.Must(t, call(t.Context(), op, succeed))
+	for _, timeout := range []error{&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, os.ErrDeadlineExceeded} {
+		synctest.Test(t, func(t *testing.T) {
+			store := spy.New(t)
+			op := operationOn(t, store, idem.AtLeastOnce)
+			store.CompleteHook = failingAfter(3*time.Second, timeout)
+			testenv.Must(t, call(t.Context(), op, succeed))
+			time.Sleep(2 * defaultLease)
+			wantMatch(t, call(t.Context(), operationOn(t, store.Store, idem.AtLeastOnce), forbidden(t)), idem.ErrInProgress)
+			store.Set(&store.CompleteHook, nil)
+			testenv.Must(t, drain(op, time.Minute))
+		})
+	}
+}
+
+func TestWaitingOutcomeKeepsItsLeaseAfterOneBrokenConnection(t *testing.T) {
+	t.Parallel()
+	onEachKindOfWait(t, func(t *testing.T, store *spy.Driver, d driver.Driver, ctx context.Context) {
+		t.Helper()
+		op, rival := operationOn(t, d, idem.AtLeastOnce), operationOn(t, store.Store, idem.AtLeastOnce)
+		queued := queuedFor(3 * defaultLease)
+		var attempts atomic.Int32
+		store.CompleteHook = func(ctx context.Context, do func() error) error {
+			if attempts.Add(1) == 1 {
+				return spy.ErrCut
+			}
+			return queued(ctx, do)
+		}
+		result := startCall(ctx, op, succeed)
 		time.Sleep(2 * defaultLease)
-		wantMatch(t, call(t.Context(), operationOn(t, store.Store, idem.AtLeastOnce), forbidden(t)), idem.ErrInProgress)
-		store.Set(&store.CompleteHook, nil)
-		testenv.Must(t, drain(op, time.Minute))
+		wantMatch(t, call(t.Context(), rival, forbidden(t)), idem.ErrInProgress)
+		testenv.Must(t, <-result)
+		testenv.Must(t, drain(op, 2*defaultLease))
+		wantEqual(t, "state", recordOf(t, rival).State, driver.StateCompleted)
 	})
 }
 

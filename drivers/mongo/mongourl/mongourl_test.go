@@ -25,6 +25,7 @@ func TestMain(m *testing.M) {
 		return "", []*net.SRV{{Target: "a.shop.test.", Port: 1}, {Target: "b.shop.test.", Port: 2}}, nil
 	}
 
+	testenv.ResolveRemoteHost()
 	m.Run()
 }
 

@@ -16,7 +16,7 @@ func newHostedDatabase(t *testing.T, schema, roles string) *testStore {
 	s, name := servers["postgres"], testenv.UniqueName()
 	admin := s.open(t)
 	// Roles belong to the whole server, so they stay for any other process that's running this test.
-	for _, role := range []string{"anon", "web_anon", "authenticated"} {
+	for _, role := range []string{"anon", "anonymous", "web_anon", "authenticated"} {
 		admin.db.MustExec("DO $$ BEGIN CREATE ROLE " + role + "; EXCEPTION WHEN duplicate_object OR unique_violation THEN END $$")
 	}
 	admin.db.MustExec("CREATE DATABASE " + name)
@@ -42,6 +42,7 @@ func TestNewTableIsKeptFromHTTPClients(t *testing.T) {
 		wantOpen     bool
 	}{
 		{"public", "anon", false},
+		{"public", "anonymous", false},
 		{"api", "web_anon", false},
 		{"public", "authenticated", false},
 		{"private", "authenticated", true}, // the application's own transactions switch to it
