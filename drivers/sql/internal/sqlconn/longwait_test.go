@@ -117,5 +117,33 @@ func TestPanicOfTheLoggerDoesNotEscapeFromTheWarningAboutALongWait(t *testing.T)
 			t.Errorf("got the panic %v, want none", got)
 		}
 	}()
-	warner.warn()
+	warner.warn(&warner.lastWarning, overloadHint)
+}
+
+func TestLongWaitIsBlamedOnAStallOnlyOnceThePoolStopsLending(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ secondsOfLoans, overloads, stalls int }{
+		"a deadlock just after the wait began": {1, 0, 1},
+		"an overload":                          {20, 1, 0},
+		"an overload that ends in a deadlock":  {10, 1, 1},
+	} {
+		onFakeServer(t, name, func(t *testing.T, s *fakeServer) {
+			t.Helper()
+			pool := s.newPool(1)
+			second := pool.AddSecondPool(s.openDB(1))
+			watch := pool.NewWaitWatch()
+			watch.Start()
+			for i := range 20 {
+				time.Sleep(time.Second)
+				s.borrow(second).Release()
+				if i < c.secondsOfLoans {
+					s.borrow(pool).Release()
+				}
+			}
+			watch.Stop()
+			settle()
+			s.log.WantLines(t, c.overloads, longWaitWarning, "WithLoadShedding")
+			s.log.WantLines(t, c.stalls, longWaitWarning, "WithConcurrentJobs")
+		})
+	}
 }
