@@ -42,7 +42,7 @@ type Send[T any] func(ctx context.Context, take func() []T)
 type Limits struct {
 	Lanes  int           // the number of send slots: how many batches may be in flight at a time
 	Few    int64         // up to this many concurrent callers are not batched: over a network, that would cost more than it saves
-	Linger time.Duration // how long a batch that has a send slot waits for more members
+	Linger time.Duration // how long a batch that has a send slot waits for more members; if set, even a lone caller starts one after a crowd
 
 	NeverStalls bool // a batch keeps its send slot until it ends, and accepts members until it's sent
 }
@@ -130,7 +130,7 @@ func (b *Batcher[T]) join(request T) (g *pendingBatch[T], index int) {
 	defer b.mu.Unlock()
 	if callers := b.callers.Load(); callers > b.limits.Few {
 		b.lastManyCallersAt = time.Now()
-	} else if callers == 1 || time.Since(b.lastManyCallersAt) > keepBatchingFor {
+	} else if callers == 1 && b.limits.Linger == 0 || time.Since(b.lastManyCallersAt) > keepBatchingFor {
 		return nil, 0
 	}
 

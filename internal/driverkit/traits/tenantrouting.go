@@ -30,6 +30,8 @@ type TenantRouting struct {
 	sawReply            atomic.Bool
 	firstContextKeyRead atomic.Pointer[string] // the type of the first key that the client looked up, or nil if there was none
 	routingLogged       atomic.Bool
+
+	valueNeeds valueNeeds
 }
 
 // NewTenantRouting returns a detector for the client with the given import path, which may be

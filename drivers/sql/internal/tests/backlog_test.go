@@ -37,8 +37,14 @@ type outboxTable struct {
 
 func newOutboxTable(t *testing.T, name testenv.Name) *outboxTable {
 	t.Helper()
+	return newOutboxTableFor(t, t, name)
+}
+
+// newOutboxTableFor opens the store with opener's context.
+func newOutboxTableFor(t *testing.T, opener testing.TB, name testenv.Name, opts ...idemsql.Option) *outboxTable {
+	t.Helper()
 	place := allstores.NewPlace(t, name)
-	o := &outboxTable{Store: place.Open(t), t: t, name: name, table: place.Table}
+	o := &outboxTable{Store: place.Open(opener, opts...), t: t, name: name, table: place.Table}
 	o.DB.SetMaxOpenConns(1)
 	if name == testenv.Postgres {
 		o.exec("ALTER TABLE {table} SET (autovacuum_enabled = off)") // otherwise the plans depend on how long the test takes
@@ -106,12 +112,21 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
-			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
-				backlog.WantConstantCost(t, 20, func() backlog.Store {
-					o := newOutboxTable(t, name)
+			open := func(t *testing.T, opener testing.TB, opts ...idemsql.Option) func() backlog.Store {
+				t.Helper()
+				return func() backlog.Store {
+					o := newOutboxTableFor(t, opener, name, opts...)
 					o.analyze = analyze
 					return backlog.Store{Driver: o.Driver, Copy: o.copy, Reads: o.reads}
-				})
+				}
+			}
+			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
+				backlog.WantConstantCost(t, 20, open(t, t, idemsql.WithoutBatches()))
+			})
+			// MySQL and MariaDB also count the reads of each batch's temporary tables. Only a large
+			// backlog would be batched by itself.
+			t.Run(fmt.Sprint("in batches, analyzed=", analyze), func(t *testing.T) {
+				backlog.WantConstantCost(t, 40, open(t, testenv.ForceBatches(t)(t)))
 			})
 		}
 	})
