@@ -27,6 +27,8 @@ type distantStore struct {
 	url   string   // for the idem command
 	near  *sqlx.DB // without the delay, to prepare the table
 
+	traffic traffic
+
 	query func(text string) error
 	inTx  func(f func(joined context.Context) error) error
 }
@@ -41,8 +43,8 @@ func onDistantServers(b *testing.B, run func(b *testing.B, server testenv.Name))
 func openDistantStore(b *testing.B, server testenv.Name) *distantStore {
 	b.Helper()
 	place := allstores.NewPlace(b, server)
-	dsn := delayed(b, place.DSN, time.Millisecond)
 	s := &distantStore{table: place.Table, near: sqlx.MustOpen(place.Driver, place.DSN)}
+	dsn := s.traffic.distant(b, place.DSN)
 	b.Cleanup(func() { _ = s.near.Close() })
 	if server == testenv.Postgres {
 		s.connectToPostgres(b, dsn)
