@@ -1,0 +1,24 @@
+package idemsql
+
+import (
+	"testing"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+)
+
+func TestSearchContinuesInWindowsOnlyIfItsScanExceedsTheStatementTimeout(t *testing.T) {
+	t.Parallel()
+	order := driver.Key{Scope: "payments", ID: "order"}
+	var window stubReply
+	window.rows = append(window.rows, stubKeyed(order, stubRecord(driver.StateUncertain, driver.Token{1}, "1000", "0")))
+
+	const insufficientPrivilege = "42501"
+	for state, wantFound := range map[stateError]bool{queryCanceled: true, insufficientPrivilege: false} {
+		server := newStubServer(t, PostgreSQL, stubReplies{stmt.IsSmall: stubRow(int64(1)), stmt.ScanByID: {err: state}, stmt.ListByID: window})
+		res, err := server.store.List(t.Context(), driver.ListParams{Limit: 2, ID: order.ID})
+		if found := err == nil && len(res.Records) == 1; found != wantFound {
+			t.Errorf("after the SQLSTATE %s, got %v and %v; want the record: %v", state, res.Records, err, wantFound)
+		}
+	}
+}
