@@ -23,7 +23,8 @@ import (
 // hints, and the store makes a consistent read of an item before acting on it.
 //
 //   - "due" lists the items that need attention at a certain time; see [queue].
-//   - "unknown" lists the records whose outcome is unknown, or will be if their lease expires.
+//   - "unknown" lists the records whose outcome is unknown, or will be if their lease expires or their
+//     rerun window ends.
 //
 // Every write drops any attributes that it doesn't know about, so a new attribute that must survive
 // needs a new layout version.

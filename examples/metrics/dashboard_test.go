@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/prometheus/promql/parser"
 )
@@ -68,6 +69,7 @@ func TestAlertsAndDashboardUseOnlyExportedMetrics(t *testing.T) {
 		exported = append(exported, p.pass(t, s)...)
 	}
 	exported = append(exported, timeline{length: 1, traffic: busy}.scrapes(t)[0]...)
+	exported = append(exported, timeline{length: 10, traffic: abandonCharges(time.Minute)}.scrapes(t)[9]...)
 	var metrics, labels []string
 	for _, s := range exported {
 		for label, value := range s.Metric {

@@ -29,6 +29,7 @@ type shop struct {
 	receipt func(context.Context, string) error
 	gateway *idem.Operation
 	payouts *idem.Operation
+	charges *idem.Operation
 	isDown  *atomic.Bool // every service that the shop calls after a charge fails
 }
 
@@ -73,6 +74,11 @@ func startShop(t *testing.T, store driver.Driver, isDown *atomic.Bool, opts ...i
 	unknownGauges, err := telemetry.ObserveUnknown(s.payouts, 5*time.Minute)
 	noError(t, err)
 
+	s.charges, err = idem.New("charges", store, idem.AtLeastOnce, append(opts, idem.WithRetention(30*24*time.Hour))...)
+	noError(t, err)
+	chargeGauges, err := telemetry.ObserveUnknown(s.charges, 5*time.Minute)
+	noError(t, err)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var resuming sync.WaitGroup
 	resuming.Go(func() {
@@ -82,7 +88,7 @@ func startShop(t *testing.T, store driver.Driver, isDown *atomic.Bool, opts ...i
 	})
 	s.stop = func() {
 		cancel()
-		noError(t, unknownGauges.Unregister())
+		noError(t, errors.Join(unknownGauges.Unregister(), chargeGauges.Unregister()))
 		resuming.Wait()
 		noError(t, orders.Drain(t.Context()))
 	}

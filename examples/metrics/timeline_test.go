@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -68,29 +69,39 @@ func (tl timeline) scrapes(t *testing.T) (scrapes []model.Vector) {
 // when each alert was firing.
 func (tl timeline) firingMinutes(t *testing.T) map[string][]int {
 	t.Helper()
+	firing, _ := tl.evaluateAlerts(t)
+	return firing
+}
+
+// evaluateAlerts is like firingMinutes, but also returns each alert's summary when it began to fire.
+func (tl timeline) evaluateAlerts(t *testing.T) (firing map[string][]int, summaries map[string]string) {
+	t.Helper()
 	var alerts []*rules.AlertingRule
 	for _, a := range readAlerts(t) {
 		expr, err := parser.NewParser(parser.Options{}).ParseExpr(a.Expr)
 		noError(t, err)
 		none := labels.EmptyLabels()
 		alerts = append(alerts, rules.NewAlertingRule(a.Alert, expr, time.Duration(a.For), time.Duration(a.KeepFiringFor),
-			none, none, none, "", true, slog.New(slog.DiscardHandler)))
+			none, labels.FromMap(a.Annotations), none, "", true, slog.New(slog.DiscardHandler)))
 	}
 
 	server := newProgram(t)
 	query := rules.EngineQueryFunc(promqltest.NewTestEngine(t, false, 5*time.Minute, 100_000), server.scraped)
-	firing := map[string][]int{}
+	firing = map[string][]int{}
+	summaries = map[string]string{}
 	for _, scrape := range tl.scrapes(t) {
 		server.record(t, scrape)
 		for _, a := range alerts {
 			_, err := a.Eval(t.Context(), 0, server.now(), query, nil, 0)
 			noError(t, err)
-			if slices.ContainsFunc(a.ActiveAlerts(), func(active *rules.Alert) bool { return active.State == rules.StateFiring }) {
+			active := a.ActiveAlerts()
+			if i := slices.IndexFunc(active, func(one *rules.Alert) bool { return one.State == rules.StateFiring }); i >= 0 {
 				firing[a.Name()] = append(firing[a.Name()], server.minutes)
+				summaries[a.Name()] = cmp.Or(summaries[a.Name()], active[i].Annotations.Get("summary"))
 			}
 		}
 	}
-	return firing
+	return firing, summaries
 }
 
 // busy sends every kind of request each minute, and each one twice.

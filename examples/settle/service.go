@@ -27,8 +27,14 @@ type service struct {
 }
 
 func newService(store driver.Driver, bank *provider, rows *table, opts ...idem.OperationOption) (*service, error) {
+	return newServiceUnder(idem.AtMostOnce, store, bank, rows, opts...)
+}
+
+// newServiceUnder also accepts AtLeastOnce with a rerun window, whose payouts are settled in the same
+// way once that window ends.
+func newServiceUnder(g idem.Guarantee, store driver.Driver, bank *provider, rows *table, opts ...idem.OperationOption) (*service, error) {
 	opts = append(opts, idem.ReplayableSentinel("declined", ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
-	payouts, err := idem.New("payouts", store, idem.AtMostOnce, opts...)
+	payouts, err := idem.New("payouts", store, g, opts...)
 	if err != nil {
 		return nil, err
 	}

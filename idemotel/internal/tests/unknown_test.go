@@ -53,12 +53,43 @@ func (r *recorder) wantUnknownGauges(t *testing.T, want string) {
 	if m, found := r.read(t, "idem.unknown.age")[labels]; found {
 		got = append(got, fmt.Sprint("age=", time.Duration(m.sum)*time.Second))
 	}
+	if m, found := r.read(t, "idem.unknown.time_left")[labels]; found {
+		got = append(got, fmt.Sprint("time_left=", time.Duration(m.sum)*time.Second))
+	}
 	if m, found := r.read(t, "idem.unknown.stale")[labels]; found {
 		got = append(got, fmt.Sprint("stale=", m.count))
 	}
 	if strings.Join(got, " ") != want {
 		t.Errorf("got the gauges %q, want %q", got, want)
 	}
+}
+
+func TestGaugesShowHowLongAnAbandonedChargeCanBeSettled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := newRecorder(t)
+		op, err := r.operation(t, stores.Memory(t), idem.AtLeastOnce).With(idem.WithRetention(72*time.Hour), idem.WithRerunWindow(23*time.Hour))
+		testenv.Must(t, err)
+		gauges, err := r.ObserveUnknown(op, countInterval)
+		testenv.Must(t, err)
+		defer func() { testenv.Must(t, gauges.Unregister()) }()
+
+		for _, key := range []string{"older", "newer"} {
+			_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
+				attempt, _ := idem.FromContext(ctx)
+				_ = attempt.StepKey("charge")
+				return context.DeadlineExceeded
+			}, idem.On(op))
+			time.Sleep(time.Hour)
+		}
+		r.wantUnknownGauges(t, "outcomes=0 age=0s stale=0")
+
+		time.Sleep(23 * time.Hour)
+		r.wantUnknownGauges(t, "outcomes=2 age=2h0m0s time_left=47h0m0s stale=0")
+		testenv.Must(t, op.Resolve(t.Context(), "older", idem.NotRun()))
+		time.Sleep(time.Hour)
+		r.wantUnknownGauges(t, "outcomes=1 age=2h0m0s time_left=47h0m0s stale=0")
+	})
 }
 
 func TestGaugesShowUnknownOutcomesUntilTheyAreSettled(t *testing.T) {
