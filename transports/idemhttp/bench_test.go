@@ -1,11 +1,13 @@
 package idemhttp_test
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -69,5 +71,25 @@ func BenchmarkAddedCost(b *testing.B) {
 	for _, k := range kinds[1:] {
 		b.ReportMetric(median(k.times)-bare, k.name+"-µs")
 		b.ReportMetric(testing.AllocsPerRun(1000, k.send)-allocs, k.name+"-allocs")
+	}
+}
+
+func BenchmarkLargeJSON(b *testing.B) {
+	body := []byte("[")
+	for i := 0; len(body) < 900_000; i++ {
+		body = fmt.Appendf(body, `{"sku":"%016X","quantity":%d,"price":19.99},`, uint64(i)*0x9e3779b97f4a7c15, i)
+	}
+	body[len(body)-1] = ']'
+	protect, err := idemhttp.New(stores.Operation(b, "orders", stores.Memory(b), idem.AtLeastOnce), idemhttp.WithoutPrincipal())
+	testenv.Must(b, err)
+	handler := protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }))
+
+	b.SetBytes(int64(len(body)))
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "/orders", bytes.NewReader(body))
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Idempotency-Key", strconv.Itoa(i))
+		handler.ServeHTTP(httptest.NewRecorder(), r)
 	}
 }

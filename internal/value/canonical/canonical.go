@@ -15,35 +15,28 @@ package canonical
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-	"unicode/utf8"
 )
 
 // maxDepth is how deep a document may nest.
 const maxDepth = 1000
 
-var errTooDeep = fmt.Errorf("the document is nested more than %d levels deep", maxDepth)
+var (
+	errTooDeep = fmt.Errorf("the document is nested more than %d levels deep", maxDepth)
+	errSyntax  = errors.New("invalid JSON document")
+)
 
 // Append appends the canonical form of the JSON document data to dst. Apart from sorting the
 // members of objects, it takes time and memory in proportion to the length of data.
 func Append(dst, data []byte) ([]byte, error) {
-	if err := check(data); err != nil {
-		return nil, err
+	e := encoder{doc: data, dst: dst}
+	if err := e.document(); err != nil {
+		return nil, cmp.Or(check(data), err) // encoding/json describes a syntax error better
 	}
-	w := writer{doc: data, dst: dst}
-	if !w.measure(maxDepth) {
-		return nil, errTooDeep
-	}
-	if !utf8.Valid(data) {
-		return nil, errInvalidUTF8
-	}
-	if _, _, err := w.value(w.space(0), 0); err != nil {
-		return nil, err
-	}
-	return w.dst, nil
+	return e.dst, nil
 }
 
 // Room returns a length that the canonical form of data seldom exceeds. A name or a value grows by
@@ -69,16 +62,14 @@ func check(data []byte) error {
 	if err := json.Unmarshal(data, &v); err != nil {
 		return err
 	}
-	return errors.New("invalid JSON document")
+	return errSyntax
 }
 
-// writer writes the canonical form of a valid document. It writes the members of an object in
-// sorted order rather than document order, so it often has to skip values. To do that quickly, it
-// first finds the end of each object and array.
+// writer finds its way around a valid document, or writes the canonical form of a [Tree]. To skip
+// values quickly, it first finds the end of each object and array.
 type writer struct {
 	doc, dst []byte
 	inner    []container // all objects and arrays, in the order in which they begin
-	wide     []member    // the members of the open objects that have many; all such objects share this memory
 }
 
 // container is an object or an array.
@@ -117,119 +108,8 @@ func countOpeningBrackets(data []byte) int {
 	return bytes.Count(data, []byte{'{'}) + bytes.Count(data, []byte{'['})
 }
 
-// value writes the value at position i. n is the index of the first container that begins at i or
-// later. value returns the position after the value, and the index of the first container after it.
-func (w *writer) value(i, n int) (end, next int, err error) {
-	switch w.doc[i] {
-	case '{':
-		err = w.object(i, n)
-		return w.inner[n].end, w.inner[n].after, err
-	case '[':
-		err = w.array(i, n)
-		return w.inner[n].end, w.inner[n].after, err
-	case '"':
-		text, end, err := w.text(i)
-		w.string(text)
-		return end, n, err
-	case 't', 'f', 'n':
-		end = w.plainEnd(i)
-		w.dst = append(w.dst, w.doc[i:end]...)
-	default:
-		end = w.plainEnd(i)
-		w.dst, err = appendNumber(w.dst, string(w.doc[i:end]))
-	}
-	return end, n, err
-}
-
-func (w *writer) array(i, n int) error {
-	end := w.inner[n].end - 1
-	n++
-	w.dst = append(w.dst, '[')
-	for i = w.space(i + 1); i < end; {
-		var err error
-		if i, n, err = w.value(i, n); err != nil {
-			return err
-		}
-		if i = w.space(i); i < end { // a comma
-			w.dst = append(w.dst, ',')
-			i = w.space(i + 1)
-		}
-	}
-	w.dst = append(w.dst, ']')
-	return nil
-}
-
-// member is a member of an object.
-type member struct {
-	name  []byte
-	value int // the position of its value
-	inner int // the index of the first container in its value
-}
-
-// compareNames orders members by the bytes of their names. The first byte usually decides, which
-// saves a call.
-func compareNames(a, b member) int {
-	if len(a.name) > 0 && len(b.name) > 0 && a.name[0] != b.name[0] {
-		return int(a.name[0]) - int(b.name[0])
-	}
-	return bytes.Compare(a.name, b.name)
-}
-
-func (w *writer) object(i, n int) error {
-	var few [8]member // avoids an allocation for most objects
-	members, count, err := w.members(few[:0], i, n)
-	if count > len(few) {
-		used := len(w.wide)
-		defer func() { w.wide = w.wide[:used] }()
-		w.wide = slices.Grow(w.wide, count)[:used+count]
-		members, _, err = w.members(w.wide[used:used], i, n)
-	}
-	if err != nil {
-		return err
-	}
-	slices.SortFunc(members, compareNames)
-	w.dst = append(w.dst, '{')
-	for i, m := range members {
-		if i > 0 {
-			if bytes.Equal(m.name, members[i-1].name) {
-				return fmt.Errorf("duplicate member %q", m.name)
-			}
-			w.dst = append(w.dst, ',')
-		}
-		w.string(m.name)
-		w.dst = append(w.dst, ':')
-		if _, _, err := w.value(m.value, m.inner); err != nil {
-			return err
-		}
-	}
-	w.dst = append(w.dst, '}')
-	return nil
-}
-
-// members reads the object that begins at w.doc[i], and appends as many of its members as the given
-// slice has room for. count is the number of all members. n is the index of the object in w.inner.
-func (w *writer) members(members []member, i, n int) (_ []member, count int, _ error) {
-	end := w.inner[n].end - 1
-	n++
-	for i = w.space(i + 1); i < end; {
-		name, at, err := w.text(i)
-		if err != nil {
-			return nil, 0, err
-		}
-		i = w.space(w.space(at) + 1) // after the colon
-		count++
-		if count <= cap(members) {
-			members = append(members, member{name, i, n})
-		}
-		i, n = w.skip(i, n)
-		if i = w.space(i); i < end { // a comma
-			i = w.space(i + 1)
-		}
-	}
-	return members, count, nil
-}
-
-// skip is like [writer.value], but writes nothing.
+// skip returns the position after the value at i, and the index of the first container after it. n is
+// the index of the first container that begins at i or later.
 func (w *writer) skip(i, n int) (end, next int) {
 	switch w.doc[i] {
 	case '{', '[':

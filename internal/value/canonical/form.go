@@ -59,12 +59,12 @@ func (f Form) cutArray(levels int) (array []Tree, rest Form) {
 }
 
 func (f Form) cutString() (text string, rest Form) {
-	start, end := f.textBounds(0)
+	start, end := textBounds(f, 0)
 	return string(f[start:end]), f[end:].skip(`"`)
 }
 
 // textBounds locates the text of the string at position i, such as ann in "3:ann".
-func (f Form) textBounds(i int) (start, end int) {
+func textBounds[T Form | []byte](f T, i int) (start, end int) {
 	length := 0
 	for i++; f[i] != ':'; i++ {
 		length = 10*length + int(f[i]-'0')
@@ -79,7 +79,7 @@ func (f Form) measureValue() (length, depth int) {
 	for i := 0; i < len(f); i++ {
 		switch f[i] {
 		case '"':
-			_, i = f.textBounds(i)
+			_, i = textBounds(f, i)
 		case '{', '[':
 			open++
 			depth = max(depth, open)

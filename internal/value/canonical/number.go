@@ -37,6 +37,21 @@ func appendNumber(dst []byte, text string) ([]byte, error) {
 	return appendScaled(append(dst, sign...), trimmed, exponent), nil
 }
 
+// appendDecimal is a shortcut for [appendNumber], for a number without an exponent whose whole part,
+// which may have a sign, isn't zero.
+func appendDecimal(dst, whole, fraction []byte) []byte {
+	dst = append(dst, whole...)
+	if len(fraction) > 0 {
+		dst = append(dst, fraction...)
+	}
+	exponent := -len(fraction)
+	for dst[len(dst)-1] == '0' {
+		dst = dst[:len(dst)-1]
+		exponent++
+	}
+	return appendInt(append(dst, 'e'), exponent)
+}
+
 func isPositiveInteger(number string) bool {
 	for i := range len(number) {
 		if number[i] < '0' || number[i] > '9' {
@@ -52,11 +67,16 @@ func appendScaled(dst []byte, digits string, exponent int) []byte {
 	return appendInt(dst, exponent)
 }
 
-// appendInt appends n in decimal, with a shortcut for the single digit that most lengths and
+// appendInt appends n in decimal, with shortcuts for the one or two characters that most lengths and
 // exponents have.
 func appendInt(dst []byte, n int) []byte {
-	if n >= 0 && n <= 9 {
+	switch {
+	case n >= 0 && n <= 9:
 		return append(dst, '0'+byte(n))
+	case n >= 10 && n <= 99:
+		return append(dst, '0'+byte(n/10), '0'+byte(n%10))
+	case n >= -9 && n < 0:
+		return append(dst, '-', '0'+byte(-n))
 	}
 	return strconv.AppendInt(dst, int64(n), 10)
 }

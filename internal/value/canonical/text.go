@@ -99,13 +99,11 @@ func decodeHexEscape(digits []byte) rune {
 	return rune(n)
 }
 
-// string appends the canonical form of a string.
-func (w *writer) string(s []byte) {
-	dst := w.dst
+// appendString appends the canonical form of a string.
+func appendString(dst, s []byte) []byte {
 	dst = append(dst, '"')
 	dst = appendInt(dst, len(s))
 	dst = append(dst, ':')
 	dst = append(dst, s...)
-	dst = append(dst, '"')
-	w.dst = dst
+	return append(dst, '"')
 }

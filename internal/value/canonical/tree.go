@@ -61,7 +61,7 @@ func (w *writer) treeString(text string) error {
 	if !utf8.ValidString(text) {
 		return errInvalidUTF8
 	}
-	w.string([]byte(text))
+	w.dst = appendString(w.dst, []byte(text))
 	return nil
 }
 
