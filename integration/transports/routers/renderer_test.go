@@ -87,7 +87,9 @@ func newFrozenAccount(t *testing.T, mode debitMode) frozenAccount {
 	t.Helper()
 	store, db := allstores.SQL(t, testenv.SQLite)
 	db.MustExec("CREATE TABLE debits (id text)")
-	return frozenAccount{debitMode: mode, store: store.(*idemsql.Store), db: db, op: stores.Operation(t, "debits", store, mode.guarantee, mode.opts...)}
+	opts := append([]idem.OperationOption{idem.WithRetention(idem.DefaultRetention)}, mode.opts...) // a webhook requires one
+	op := stores.Operation(t, "debits", store, mode.guarantee, opts...)
+	return frozenAccount{debitMode: mode, store: store.(*idemsql.Store), db: db, op: op}
 }
 
 func (a frozenAccount) debit(ctx context.Context, id string) error {
