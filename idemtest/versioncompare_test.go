@@ -30,6 +30,7 @@ func refactors() map[string]refactor {
 	optionalMail := effectFor("mail", "mail", Optional())
 	ann := idem.WithScope("ann")
 	nested := inCall("charges", charging, idem.WithOuterScope())
+	keptForAWeek := []idem.OperationOption{idem.WithRetention(7 * 24 * time.Hour)}
 	asWebhook := idemhttp.WithWebhook(idemhttp.KeyFromJSON("cents"))
 	wasTheWholeBill := idem.WithFormerInputFingerprint(func(b bill) idem.ExecuteOption { return idem.WithFingerprint(b) })
 	own := ownCodec{codec.JSON()}
@@ -325,13 +326,13 @@ func refactors() map[string]refactor {
 			findings: says("charge happened 2 times"),
 		},
 		"webhook path": {
-			old:      serving("/hooks", "bank", asWebhook),
-			broken:   serving("/events", "bank", asWebhook),
+			old:      servingWith(keptForAWeek, "/hooks", "bank", asWebhook),
+			broken:   servingWith(keptForAWeek, "/events", "bank", asWebhook),
 			findings: says("charge happened 2 times"),
 		},
 		"webhook principal": {
-			old:      serving("/hooks", "bank", asWebhook),
-			broken:   serving("/hooks", "provider", asWebhook),
+			old:      servingWith(keptForAWeek, "/hooks", "bank", asWebhook),
+			broken:   servingWith(keptForAWeek, "/hooks", "provider", asWebhook),
 			findings: says("charge happened 2 times"),
 		},
 		"refund added": {

@@ -37,12 +37,14 @@ const (
 	rpcName  = pb.TestService_UnaryCall_FullMethodName
 )
 
+var headerFirst = idemhttp.WithHeaderNames(idemhttp.DefaultKeyHeader, idemhttp.DefaultReplayed)
+
 var ofTransports = map[string]scenario{
 	"http":              overHTTP("", "/charges", jsonType, jsonBody),
 	"http pattern":      overHTTP("POST /users/{user}/charges", "/users/a%40b/charges?z=1&a=2", jsonType, jsonBody),
 	"http form":         overHTTP("/charges", "/charges", "application/x-www-form-urlencoded", "z=1&a=%32"),
 	"http upload":       overHTTP("/", "/scans", "multipart/form-data; boundary=b", upload),
-	"http key in query": overHTTP("", "/charges?id=7", jsonType, jsonBody, idemhttp.WithKey(idemhttp.KeyFromQuery("id"))),
+	"http key in query": overHTTP("", "/charges?id=7", jsonType, jsonBody, idemhttp.WithKey(idemhttp.KeyFromQuery("id")), headerFirst),
 	"gateway":           overGateway,
 	"grpc":              overGRPC(codes.OK),
 	"grpc status":       overGRPC(codes.NotFound),

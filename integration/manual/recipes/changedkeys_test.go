@@ -103,7 +103,7 @@ func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 	t.Parallel()
 	firstAttempt := idem.KeyOf(func(order string) string { return idem.JoinKey(order, "1") })
 	keyInTheBody := serving("/pay", nil, asAnn,
-		idemhttp.WithKey(idemhttp.KeyFromJSON("id")), idemhttp.WithHeaderNames("Unused-Key", idemhttp.DefaultReplayed))
+		idemhttp.WithKey(idemhttp.KeyFromJSON("id")), idemhttp.WithHeaderNames("", idemhttp.DefaultReplayed))
 
 	expectHarm(t, everyOrderRunsAgain, everyOrderRunsAgain, map[string]deployment{
 		"an attempt number":         {wrapping("pay", orderAsKey), wrapping("pay", firstAttempt)},
@@ -114,8 +114,8 @@ func TestNewKeyWithoutAFormerKeyRunsEveryOrderAgain(t *testing.T) {
 		"the host in the principal": {serving("/pay", nil, asAnn), serving("/pay", nil, principalNamed("ann at shop"))},
 		"the key from the body":     {serving("/pay", nil, asAnn), keyInTheBody},
 		"the order's ID as the key": {serving("/pay", nil, asAnn), executing(idem.WithScope("ann"))},
-		"a path for each hook":      {serving("/hooks", nil, asWebhook), serving("/hooks/a", nil, asWebhook)},
-		"a principal for each hook": {serving("/hooks", nil, asWebhook), serving("/hooks", nil, asWebhook, principalNamed("a"))},
+		"a path for each hook":      {servingWebhooks("/hooks", nil, asWebhook), servingWebhooks("/hooks/a", nil, asWebhook)},
+		"a principal for each hook": {servingWebhooks("/hooks", nil, asWebhook), servingWebhooks("/hooks", nil, asWebhook, principalNamed("a"))},
 	})
 }
 
@@ -197,17 +197,17 @@ func TestLiveHookKeepsItsMiddlewareAndANewHookGetsItsOwn(t *testing.T) {
 	t.Parallel()
 	soonAndDaysLater(t, func(t *testing.T, s *shop, pause time.Duration) {
 		t.Helper()
-		liveHook := serving("/hooks", nil, asWebhook)
+		liveHook := servingWebhooks("/hooks", nil, asWebhook)
 		s.placeEarlierOrders(liveHook)
 		s.passAndPurge(pause)
 		expect(t, "harm to the live hook", s.retryEarlierOrders(liveHook), harm{})
 
 		p := s.start()
-		withFormerKey := serving("/hooks", formerScopes("POST /hooks"), asWebhook, principalNamed("a"))(p)
+		withFormerKey := servingWebhooks("/hooks", formerScopes("POST /hooks"), asWebhook, principalNamed("a"))(p)
 		expect(t, "a delivery with WithFormerKey", p.send(withFormerKey, "another"), "status 500")
 
 		before := s.bank.charges()
-		newHook := serving("/hooks", nil, asWebhook, principalNamed("b"))(p)
+		newHook := servingWebhooks("/hooks", nil, asWebhook, principalNamed("b"))(p)
 		for range 2 {
 			testenv.Must(t, p.send(newHook, "paid"))
 		}

@@ -49,7 +49,7 @@ func TestFirstKeyMustKeepTheSourceThatEarlierMessagesUsed(t *testing.T) {
 
 // hashingIDsIf is a hook that replaces some of its events' IDs with their hashes.
 func hashingIDsIf(needsHash func(id string) bool) version {
-	return serving("/hooks", nil, idemhttp.WithWebhook(func(r *http.Request) (string, error) {
+	return servingWebhooks("/hooks", nil, idemhttp.WithWebhook(func(r *http.Request) (string, error) {
 		id, err := idemhttp.KeyFromJSON("id")(r)
 		if err != nil || id == "" || !needsHash(id) {
 			return id, err
@@ -64,7 +64,7 @@ func isInvalidKey(id string) bool {
 
 func TestLiveHookCanHashOnlyTheIDsThatItRejected(t *testing.T) {
 	t.Parallel()
-	old := serving("/hooks", nil, asWebhook)
+	old := servingWebhooks("/hooks", nil, asWebhook)
 	keyFromFields := idemhttp.WithWebhook(func(r *http.Request) (string, error) {
 		id, err := idemhttp.KeyFromJSON("id")(r)
 		return idem.JoinKey("paid", id, "1"), err
@@ -72,7 +72,7 @@ func TestLiveHookCanHashOnlyTheIDsThatItRejected(t *testing.T) {
 
 	expectHarm(t, everyOrderRunsAgain, everyOrderRunsAgain, map[string]deployment{
 		"every ID":                 {old, hashingIDsIf(func(string) bool { return true })},
-		"fields instead of the ID": {old, serving("/hooks", nil, keyFromFields)},
+		"fields instead of the ID": {old, servingWebhooks("/hooks", nil, keyFromFields)},
 	})
 	expectNoHarm(t, map[string]deployment{"invalid IDs": {old, hashingIDsIf(isInvalidKey)}})
 }
@@ -83,7 +83,7 @@ func TestRejectedEventRunsOnceWhenItsIDIsHashed(t *testing.T) {
 	p := s.start()
 	ids := []string{"café", strings.Repeat("x", 256)}
 	for _, id := range ids {
-		expect(t, "a delivery to the old version", p.send(serving("/hooks", nil, asWebhook)(p), id), "status 400")
+		expect(t, "a delivery to the old version", p.send(servingWebhooks("/hooks", nil, asWebhook)(p), id), "status 400")
 		for range 2 {
 			testenv.Must(t, p.send(hashingIDsIf(isInvalidKey)(p), id))
 			s.bank.forgetKeys()

@@ -85,6 +85,15 @@ func serving(path string, former idem.Option, opts ...idemhttp.Option) version {
 	}
 }
 
+// servingWebhooks is like serving, with the retention that a webhook requires.
+func servingWebhooks(path string, former idem.Option, opts ...idemhttp.Option) version {
+	return func(p *process) endpoint {
+		events := must(p.ordersOpWithFormerKey(former).With(idem.WithRetention(idem.DefaultRetention)))
+		protect := must(idemhttp.New(events, append([]idemhttp.Option{idemhttp.WithLogger(p.log.Logger())}, opts...)...))
+		return postingTo(path, protect(http.HandlerFunc(p.serveOrder)))
+	}
+}
+
 func (p *process) serveOrder(w http.ResponseWriter, r *http.Request) {
 	id, err := p.fulfill(r.Context(), r.Header.Get("X-Order"))
 	switch {

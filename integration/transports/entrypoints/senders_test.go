@@ -126,6 +126,8 @@ func sendRequest(exchange httpExchange) sender {
 func sendWebhook(r route) sender {
 	return func(t *testing.T, op *idem.Operation, fn work) receipt {
 		t.Helper()
+		op, err := op.With(idem.WithRetention(idem.DefaultRetention))
+		testenv.Must(t, err)
 		protect, err := idemhttp.New(op, idemhttp.WithWebhook(idemhttp.KeyFromHeader("Idempotency-Key")), idemhttp.WithLogger(quiet))
 		testenv.Must(t, err)
 		w := overRoute(r)(t, op, protect, fn)

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,18 +13,14 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func TestKeyInTheBodyCountsOnlyIfNginxRemovesTheHeader(t *testing.T) {
+func TestKeyInTheBodyCountsOnlyIfTheHeaderIsIgnored(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../../docs/how-to/run-the-gateway.md")
-	testenv.Must(t, err)
-	directive := regexp.MustCompile(`proxy_set_header Idempotency-Key [^;]*;`).Find(guide)
-	unchanged := fromExample(t, ofLogin)
-
-	for config, want := range map[string]answer{
-		unchanged: {status: http.StatusOK, body: "booking 2"},
-		strings.Replace(unchanged, "location / {", "location / {"+string(directive), 1): {status: http.StatusOK, replayed: true, body: "booking 1"},
+	for keyHeader, want := range map[string]answer{
+		"first":   {status: http.StatusOK, body: "booking 2"},
+		"ignored": {status: http.StatusOK, replayed: true, body: "booking 1"},
 	} {
-		address := loginWith(t, config, gateway(t, booking(t, confirm), `policy: {principal: X-Tenant, keyFrom: "json:order"}`))
+		policy := `policy: {principal: X-Tenant, keyFrom: "json:order", keyHeader: ` + keyHeader + `}`
+		address := loginWith(t, fromExample(t, ofLogin), gateway(t, booking(t, confirm), policy))
 		wantAnswer(t, payWith(t, address, withKey("random-1"), `{"order":"7"}`), answer{status: http.StatusOK, body: "booking 1"})
 		wantAnswer(t, payWith(t, address, withKey("random-2"), `{"order":"7"}`), want)
 	}

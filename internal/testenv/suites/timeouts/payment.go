@@ -118,6 +118,9 @@ func newMiddleware(t *testing.T, s scenario, marks *ledger) func(http.Handler) h
 	if s.transaction != "" {
 		opts = append(opts, idem.WithOwnTransaction())
 	}
+	if s.isWebhook {
+		opts = append(opts, idem.WithRetention(idem.DefaultRetention))
+	}
 	op, err := idem.New("payments", newStore(t, marks), s.guarantee, opts...)
 	testenv.Must(t, err)
 	core.Of(op).SkipStoreCheck()

@@ -1,0 +1,110 @@
+package idemhttp_test
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func TestKeyFunctionRequiresADecisionAboutTheHeader(t *testing.T) {
+	t.Parallel()
+	op := stores.Operation(t, "orders", memory(t), idem.AtLeastOnce)
+	inQuery, ignoreHeader := idemhttp.WithKey(idemhttp.KeyFromQuery("id")), idemhttp.WithHeaderNames("", idemhttp.DefaultReplayed)
+	if _, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), inQuery); !errors.Is(err, idem.ErrConfig) {
+		t.Errorf("without WithHeaderNames, got %v, want ErrConfig", err)
+	}
+	if _, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), ignoreHeader); err == nil {
+		t.Error("a route without any source of keys was accepted")
+	}
+	for _, decision := range []idemhttp.Option{headerFirst, ignoreHeader} {
+		testenv.Must(t, testenv.ErrorOf(idemhttp.New(op, idemhttp.WithoutPrincipal(), decision, inQuery)))
+	}
+}
+
+func TestWebhookIsRefusedIfItWouldForgetAnEventAfterADayByDefault(t *testing.T) {
+	t.Parallel()
+	byDefault := stores.Operation(t, "events", memory(t), idem.AtLeastOnce)
+	ofRoute, err := byDefault.With(idem.WithRetention(time.Hour))
+	testenv.Must(t, err)
+	for name, c := range map[string]struct {
+		op   *idem.Operation
+		want error
+	}{
+		"the default":           {byDefault, idem.ErrConfig},
+		"the route's retention": {ofRoute, nil},
+		"AtMostOnce":            {stores.Operation(t, "events", memory(t), idem.AtMostOnce), nil},
+		"a tombstone":           {stores.Operation(t, "events", memory(t), idem.AtLeastOnce, idem.WithTombstone(30*24*time.Hour)), nil},
+	} {
+		if _, err := idemhttp.New(c.op, idemhttp.WithWebhook(idemhttp.KeyFromJSON("id"))); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+// postTwice returns the response to a request's duplicate.
+func postTwice(t *testing.T, handler http.HandlerFunc, opts ...idemhttp.Option) (w *httptest.ResponseRecorder) {
+	t.Helper()
+	protect, err := idemhttp.New(stores.Operation(t, "orders", memory(t), idem.AtLeastOnce), opts...)
+	testenv.Must(t, err)
+	for range 2 {
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", http.NoBody)
+		r.Header.Set(idemhttp.DefaultKeyHeader, "k")
+		w = httptest.NewRecorder()
+		protect(handler).ServeHTTP(w, r)
+	}
+	return w
+}
+
+func TestStaleCSRFTokenDoesNotUseUpTheKey(t *testing.T) {
+	t.Parallel()
+	status := 419
+	w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		status = http.StatusCreated
+	}, idemhttp.WithoutPrincipal())
+	if w.Code != http.StatusCreated {
+		t.Errorf("the retry got %d, want 201", w.Code)
+	}
+}
+
+func TestUnlistedHeaderIsReplayedOnlyToItsPrincipalAndWithAnUneditedResponse(t *testing.T) {
+	t.Parallel()
+	asAnn := idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil })
+	for name, c := range map[string]struct {
+		opts []idemhttp.Option
+		want string
+	}{
+		"a principal":      {[]idemhttp.Option{asAnn}, "sub-1"},
+		"no principal":     {[]idemhttp.Option{idemhttp.WithoutPrincipal()}, ""},
+		"WithRedact":       {[]idemhttp.Option{asAnn, idemhttp.WithRedact(func(*idemhttp.Response) {})}, ""},
+		"WithBeforeReplay": {[]idemhttp.Option{asAnn, idemhttp.WithBeforeReplay(func(*idemhttp.Response, *http.Request) {})}, ""},
+	} {
+		leftOut := map[string]string{
+			"X-Access-Token": "t", "X-Api-Key": "k", "X-Request-Id": "r", "X-RateLimit-Remaining": "9", "Set-Cookie": "a=1",
+			"X-Binary": "\xff", "X-Huge": string(make([]byte, 33<<10)),
+		}
+		w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Subscription-Id", "sub-1")
+			for header, value := range leftOut {
+				w.Header().Set(header, value)
+			}
+			w.WriteHeader(http.StatusCreated)
+		}, c.opts...)
+
+		if got := w.Header().Get("X-Subscription-Id"); got != c.want || w.Header().Get(idemhttp.DefaultReplayed) != "true" {
+			t.Errorf("%s: got %d with the ID %q, want a replay with %q", name, w.Code, got, c.want)
+		}
+		for header := range leftOut {
+			if w.Header().Get(header) != "" {
+				t.Errorf("%s: the replay has %s", name, header)
+			}
+		}
+	}
+}
