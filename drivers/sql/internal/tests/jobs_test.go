@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -155,6 +156,54 @@ func TestManyJobsAreStoredWithOneStatement(t *testing.T) {
 			t.Errorf("got %d jobs from %d statements, want 1000 from 1", jobs, times)
 		}
 	})
+}
+
+// A duplicate that took statements of its own would change its waiting job's fence.
+func TestDuplicatesOfWaitingJobsShareTheBatch(t *testing.T) {
+	t.Parallel()
+	onServers(t, func(t *testing.T, s server) {
+		t.Helper()
+		q := newBilling(s.open(t), nil)
+		testenv.Must(t, errors.Join(q.commit(renewals(10)...), q.commit(renewals(20)...)))
+		var rewritten int
+		testenv.Must(t, q.db.Get(&rewritten, "SELECT count(*) FROM "+q.table+" WHERE fence <> generation"))
+		if rewritten != 0 {
+			t.Errorf("%d jobs were stored again, want none", rewritten)
+		}
+		q.wantEachOnce(renewals(20)...)
+	})
+}
+
+func TestDuplicatesEndTheirBackoffWithoutFillingPostgreSQLsLockTable(t *testing.T) {
+	t.Parallel()
+	const jobs, mostLocks = 100, 65
+	var recovered atomic.Bool
+	var finished atomic.Int64
+	q := newBilling(servers["postgres"].open(t), func(context.Context) error {
+		if !recovered.Load() {
+			return context.DeadlineExceeded
+		}
+		finished.Add(1)
+		return nil
+	})
+	testenv.Must(t, errors.Join(q.commit(renewals(jobs)...), q.op.ResumeOnce(t.Context())))
+	recovered.Store(true)
+
+	importer := stores.Operation(t, "import", q.Store, idem.ExactlyOnce)
+	testenv.Must(t, idem.Do(t.Context(), "tonight", func(ctx context.Context) error {
+		tx, _ := idemsql.Tx(ctx)
+		const countLocks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
+		var before, after int
+		err := errors.Join(tx.GetContext(ctx, &before, countLocks), q.enqueue(ctx, renewals(jobs)), tx.GetContext(ctx, &after, countLocks))
+		if after-before > mostLocks {
+			t.Errorf("%d duplicates took %d locks, want at most %d", jobs, after-before, mostLocks)
+		}
+		return err
+	}, idem.On(importer)))
+	testenv.Must(t, q.op.Drain(t.Context()))
+	if got := finished.Load(); got != jobs {
+		t.Errorf("%d jobs finished, want %d", got, jobs)
+	}
 }
 
 func TestReplicasThatEnqueueTheSameJobsInOppositeOrdersDoNotDeadlock(t *testing.T) {
