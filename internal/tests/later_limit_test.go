@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/overload"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -97,6 +98,26 @@ func TestAnotherProcessRunsAJobThatWaitsForTheLimit(t *testing.T) {
 			t.Errorf("the busy process ran %q and the idle one %q, want one job each", ranHere, ranThere)
 		}
 	})
+}
+
+func TestStoreHearsOfABacklogOfNewJobsButNotOfAFew(t *testing.T) {
+	t.Parallel()
+	for jobs, want := range map[int]bool{10: false, 100: true} {
+		synctest.Test(t, func(t *testing.T) {
+			var heard atomic.Bool
+			store := batchingStore{overload.NewStore(t), traits.Hold(traits.Traits{ExpectCrowd: func() { heard.Store(true) }})}
+			op := stores.Operation(t, "billing", store, idem.AtLeastOnce, idem.WithConcurrentJobs(2))
+			renew, err := idem.LaterBatch(op, "renew", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+			testenv.Must(t, err)
+			testenv.Must(t, errors.Join(renew(t.Context(), numberedKeys("job", jobs)), op.Drain(t.Context())))
+			if heard.Load() != want {
+				t.Errorf("with %d jobs, the store expected a crowd: got %v, want %v", jobs, heard.Load(), want)
+			}
+		})
+	}
 }
 
 func TestLimitOnJobsMustBePositive(t *testing.T) {
