@@ -35,3 +35,7 @@ var (
 	payout Payout
 	book   func(context.Context, Payout, string) (int64, error)
 )
+
+type Renewal struct{ Month, Customer string }
+
+var renew func(context.Context, Renewal) error
