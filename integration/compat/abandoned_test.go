@@ -1,30 +1,37 @@
 package compat_test
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-// The last release doesn't list a charge that no one retried, whichever version left it, and neither
-// does the checkout if the last release did. Both must still refuse its late retry.
-func TestLateRetryOfTheOtherVersionsAbandonedChargeIsRefused(t *testing.T) {
+// A charge that no one retried is listed only if the checkout both left it and reads it. Whichever
+// version left a key, the other must continue it within its window, and refuse it afterward.
+func TestRerunWindowHoldsForTheOtherVersionsRecords(t *testing.T) {
 	t.Parallel()
-	scenarios := []string{"charge that timed out", "charge that crashed"}
+	refused := report{Answer: "not listed; unknown, final: true"}
+	continued := report{Answer: `"receipt for order-7, first: true", <nil>`}
+	want := map[string]report{
+		"charge that timed out":                 refused,
+		"charge that crashed":                   refused,
+		"saga that timed out within its window": continued,
+		"saga that crashed within its window":   continued,
+	}
+
 	allstores.Each(t, durableStores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		for writer, reader := range map[*version]*version{checkout: lastRelease, lastRelease: checkout} {
 			place := newPlace(t, store)
-			played := call[map[string]report](t, writer, "first", place, scenarios...)
-			f := dump(t, writer, place) // restoring the records ends the crashed run's lease
+			played := call[map[string]report](t, writer, "first", place, slices.Collect(maps.Keys(want))...)
+			f := dump(t, writer, place) // restoring the records ends the crashed runs' leases
 			f.Answers = played
 
-			got := f.answersOf(t, reader, store)
-			for _, name := range scenarios {
-				if want := (report{Answer: "not listed; unknown, final: true"}); got[name] != want {
-					t.Errorf("%s, left by the version %q: got %+v, want %+v", name, writer.commit, got[name], want)
-				}
+			if got := f.answersOf(t, reader, store); !maps.Equal(got, want) {
+				t.Errorf("for the records of the version %q, got %+v,\nwant %+v", writer.commit, got, want)
 			}
 		}
 	})

@@ -200,7 +200,7 @@ func TestEveryChargeHasAnOutcomeOrIsListedOnceItsWindowEnds(t *testing.T) {
 		customers := make([]*customer, testenv.Size(1000, 20_000))
 		var clients sync.WaitGroup
 		for seed := range customers {
-			c := &customer{key: strconv.Itoa(seed), usesStep: seed%3 == 0, random: rand.New(rand.NewPCG(uint64(seed), 0))} //nolint:gosec // seeded
+			c := &customer{key: strconv.Itoa(seed), usesStep: seed%3 == 0, random: rand.New(rand.NewPCG(uint64(seed), 0))}
 			customers[seed] = c
 			clients.Go(func() { c.send(t, store) })
 		}

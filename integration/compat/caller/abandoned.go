@@ -8,10 +8,13 @@ import (
 	"github.com/idem-go/idem"
 )
 
-// ofAbandonedCharges has the scenarios in which a charge with a rerun window is never retried.
+// ofAbandonedCharges has the scenarios in which a call with a rerun window ends without an outcome.
 var ofAbandonedCharges = map[string]scenario{
 	"charge that timed out": abandonCharge(func(*play) {}),
 	"charge that crashed":   abandonCharge((*play).hang),
+
+	"saga that timed out within its window": interruptSaga(func(*play) {}),
+	"saga that crashed within its window":   interruptSaga((*play).hang),
 }
 
 const chargeRetention = 30 * 24 * time.Hour
@@ -38,5 +41,21 @@ func abandonCharge(then func(*play)) scenario {
 			listed = fmt.Sprintf("%s is listed for %v", u.Key, u.LifeLeft.Round(24*time.Hour))
 		}
 		return listed + "; " + describe(idem.Execute(ctx, p.key, pay, idem.On(op)))
+	}
+}
+
+// interruptSaga first charges in a step, calls then, and times out. When it's played again, it
+// finishes without charging.
+func interruptSaga(then func(*play)) scenario {
+	return func(ctx context.Context, p *play) string {
+		op := p.operation(idem.AtLeastOnce, idem.WithRerunWindow(23*time.Hour), idem.WithRetention(chargeRetention))
+		return describe(idem.Execute(ctx, p.key, func(ctx context.Context) (string, error) {
+			receipt, err := idem.Step(ctx, "charge", p.charge)
+			if err != nil || !p.first {
+				return receipt, err
+			}
+			then(p)
+			return "", context.DeadlineExceeded
+		}, idem.On(op)))
 	}
 }
