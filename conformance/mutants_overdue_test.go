@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/format/windowmark"
 )
 
 // changingInspected returns a fault that edits every record that Inspect returns.
@@ -34,8 +33,8 @@ var overdueFaults = []fault{
 		r.CheckWindow(time.Time{}, m.Now())
 	}),
 	changingInspected("counts a rerun window from the last claim", func(_ *mutant, r *driver.Record) {
-		if _, window, _ := windowmark.Cut(r.Owner); !r.UnknownSince.IsZero() {
-			r.UnknownSince = r.ClaimedAt.Add(window)
+		if !r.UnknownSince.IsZero() {
+			r.UnknownSince = r.UnknownSince.Add(r.ClaimedAt.Sub(time.UnixMicro(r.Generation)))
 		}
 	}),
 	{name: "compares states in List instead of calling Matches", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
