@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
@@ -88,7 +89,7 @@ func serving(path string, former idem.Option, opts ...idemhttp.Option) version {
 // servingWebhooks is like serving, with the retention that a webhook requires.
 func servingWebhooks(path string, former idem.Option, opts ...idemhttp.Option) version {
 	return func(p *process) endpoint {
-		events := must(p.ordersOpWithFormerKey(former).With(idem.WithRetention(idem.DefaultRetention)))
+		events := must(p.ordersOpWithFormerKey(former).With(idem.WithRetention(30 * 24 * time.Hour)))
 		protect := must(idemhttp.New(events, append([]idemhttp.Option{idemhttp.WithLogger(p.log.Logger())}, opts...)...))
 		return postingTo(path, protect(http.HandlerFunc(p.serveOrder)))
 	}

@@ -1,9 +1,9 @@
 package canonical
 
 import (
-	"bytes"
 	"encoding/binary"
 	"math/bits"
+	"strings"
 	"unicode/utf8"
 )
 
@@ -38,7 +38,7 @@ func (e *encoder) document() error {
 
 // at returns the byte at i. Past the end, it returns 0, which JSON never contains.
 func (e *encoder) at(i int) byte {
-	if uint(i) < uint(len(e.doc)) { //nolint:gosec // this form needs no second bounds check
+	if uint(i) < uint(len(e.doc)) { // this form needs no second bounds check
 		return e.doc[i]
 	}
 	return 0
@@ -193,7 +193,7 @@ func escapeSize(text []byte) int {
 	switch {
 	case len(text) < 2 || text[0] != '\\':
 		return 0
-	case bytes.IndexByte([]byte(`"\/bfnrt`), text[1]) >= 0:
+	case strings.IndexByte(`"\/bfnrt`, text[1]) >= 0:
 		return 2
 	case text[1] != 'u' || len(text) < len(`\u0000`):
 		return 0
