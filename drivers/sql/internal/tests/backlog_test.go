@@ -37,14 +37,13 @@ type outboxTable struct {
 
 func newOutboxTable(t *testing.T, name testenv.Name) *outboxTable {
 	t.Helper()
-	return newOutboxTableFor(t, t, name)
+	return openOutboxTable(t, name, func(place allstores.Place) allstores.Store { return place.Open(t) })
 }
 
-// newOutboxTableFor opens the store with opener's context.
-func newOutboxTableFor(t *testing.T, opener testing.TB, name testenv.Name, opts ...idemsql.Option) *outboxTable {
+func openOutboxTable(t *testing.T, name testenv.Name, open func(allstores.Place) allstores.Store) *outboxTable {
 	t.Helper()
 	place := allstores.NewPlace(t, name)
-	o := &outboxTable{Store: place.Open(opener, opts...), t: t, name: name, table: place.Table}
+	o := &outboxTable{Store: open(place), t: t, name: name, table: place.Table}
 	o.DB.SetMaxOpenConns(1)
 	if name == testenv.Postgres {
 		o.exec("ALTER TABLE {table} SET (autovacuum_enabled = off)") // otherwise the plans depend on how long the test takes
@@ -112,21 +111,24 @@ func TestBacklogCostsTheSameForEachCallWhateverItsSize(t *testing.T) {
 	allstores.Each(t, withRowLocks, func(t *testing.T, name testenv.Name) {
 		t.Helper()
 		for _, analyze := range []bool{true, false}[:testenv.Size(1, 2)] {
-			open := func(t *testing.T, opener testing.TB, opts ...idemsql.Option) func() backlog.Store {
+			wantConstantCost := func(t *testing.T, most float64, open func(allstores.Place) allstores.Store) {
 				t.Helper()
-				return func() backlog.Store {
-					o := newOutboxTableFor(t, opener, name, opts...)
+				backlog.WantConstantCost(t, most, func() backlog.Store {
+					o := openOutboxTable(t, name, open)
 					o.analyze = analyze
 					return backlog.Store{Driver: o.Driver, Copy: o.copy, Reads: o.reads}
-				}
+				})
 			}
+			// Only the large backlog would be batched by itself, so choose for both.
 			t.Run(fmt.Sprint("analyzed=", analyze), func(t *testing.T) {
-				backlog.WantConstantCost(t, 20, open(t, t, idemsql.WithoutBatches()))
+				t.Parallel()
+				wantConstantCost(t, 20, func(place allstores.Place) allstores.Store { return place.Open(t, idemsql.WithoutBatches()) })
 			})
-			// MySQL and MariaDB also count the reads of each batch's temporary tables. Only a large
-			// backlog would be batched by itself.
+			// MySQL and MariaDB also count the reads of each batch's temporary tables.
 			t.Run(fmt.Sprint("in batches, analyzed=", analyze), func(t *testing.T) {
-				backlog.WantConstantCost(t, 40, open(t, testenv.ForceBatches(t)(t)))
+				t.Parallel()
+				forced := testenv.ForceBatches(t)(t)
+				wantConstantCost(t, 40, func(place allstores.Place) allstores.Store { return place.Open(forced) })
 			})
 		}
 	})
