@@ -2,7 +2,6 @@ package shape
 
 import (
 	"bytes"
-	"database/sql/driver"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -26,8 +25,12 @@ func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8
 }
 
+// isSQLValueWithJSON looks for driver.Valuer's method by its name, because programs without a SQL
+// store shouldn't link that package.
 func isSQLValueWithJSON(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[driver.Valuer]()) && hasMethod(t, "MarshalJSON")
+	value, ok := t.MethodByName("Value")
+	isValuer := ok && value.Type.NumIn() == 1 && value.Type.NumOut() == 2 && value.Type.Out(0).String() == "driver.Value"
+	return isValuer && hasMethod(t, "MarshalJSON")
 }
 
 // isRespelledJSONColumn reports whether two values of such a type differ only in how they spell
@@ -60,8 +63,4 @@ func differOnlyInHowTheySpell(column, a, b reflect.Value) bool {
 	return true
 }
 
-func isSQLNull(v reflect.Value) bool {
-	valuer, _ := reflect.TypeAssert[driver.Valuer](v)
-	value, err := valuer.Value()
-	return value == nil && err == nil
-}
+func isSQLNull(v reflect.Value) bool { return v.MethodByName("Value").Call(nil)[0].IsZero() }
