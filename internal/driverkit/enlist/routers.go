@@ -20,6 +20,24 @@ func RegisterRouter(find func(context.Context) context.Context) {
 	requestContextFinders = append(requestContextFinders, find)
 }
 
+type routerCopyKey struct{}
+
+// BehindCopy marks the request's context that a finder returns for a copy of the router's own
+// context. A copy belongs to its request for good, whereas the router reuses the original.
+func BehindCopy(request context.Context) context.Context {
+	return context.WithValue(request, routerCopyKey{}, true)
+}
+
+// IsRouterCopy reports whether ctx is derived from a copy of a router's own context.
+func IsRouterCopy(ctx context.Context) bool {
+	for _, find := range requestContextFinders {
+		if request := find(ctx); request != nil {
+			return request.Value(routerCopyKey{}) != nil
+		}
+	}
+	return false
+}
+
 // FindRun returns the innermost run that ctx belongs to, or nil. It also looks behind a router's
 // own context.
 func FindRun(ctx context.Context) Run {
