@@ -72,7 +72,8 @@ func (o *warehouseOutage) serve(t *testing.T, work string, d time.Duration, nest
 	nested := stores.Operation(t, "payments", o.store, idem.AtLeastOnce, append(nestedOpts, quiet)...)
 
 	charge := func(ctx context.Context, _ string) error {
-		if attempt, _ := idem.FromContext(ctx); o.retain > 0 {
+		if o.retain > 0 {
+			attempt, _ := idem.FromContext(ctx)
 			testenv.Must(t, attempt.Retain(o.retain))
 		}
 		o.charges.Add(1)
