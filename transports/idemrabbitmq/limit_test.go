@@ -194,3 +194,29 @@ func TestQueueWithoutAnExchangeMustStateItsDeliveryLimit(t *testing.T) {
 		}
 	}
 }
+
+// RabbitMQ can send a requeued message to a consumer that's unsubscribing, which never receives it
+// but still uses up a delivery.
+func TestStoppingConsumerHoldsAMessageThatHasOneDeliveryLeft(t *testing.T) {
+	t.Parallel()
+	for name, settle := range settlers {
+		for left, wantHeld := range map[int]bool{1: true, 2: false} {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, stop := context.WithCancel(t.Context())
+				time.AfterFunc(time.Millisecond, stop)
+				var channel requeueCounter
+				m := amqp.Delivery{
+					Acknowledger: &channel, MessageId: "order-7", Redelivered: true, Headers: amqp.Table{"x-delivery-count": int64(deliveryLimit - left)},
+				}
+				var saved []error
+				testenv.Must(t, settle(ctx, m, failingHandler(t, idem.AtLeastOnce, errProviderDown, new(int)), savingInto(&saved)))
+
+				held := channel.requeues.Load() == 0
+				time.Sleep(2 * time.Minute)
+				if requeues := channel.requeues.Load(); held != wantHeld || requeues != 1 || len(saved) > 0 {
+					t.Errorf("%s with %d left: held is %v, with %d requeues and the dead letters %v", name, left, held, requeues, saved)
+				}
+			})
+		}
+	}
+}
