@@ -4,10 +4,12 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -104,6 +106,62 @@ func TestUnlistedHeaderIsReplayedOnlyToItsPrincipalAndWithAnUneditedResponse(t *
 		for header := range leftOut {
 			if w.Header().Get(header) != "" {
 				t.Errorf("%s: the replay has %s", name, header)
+			}
+		}
+	}
+}
+
+func TestHeaderThatIsNamedLikeASecretOrATraceIsNotReplayed(t *testing.T) {
+	t.Parallel()
+	isReplayed := map[string]bool{
+		"X-Auth": false, "X-Auth-Key": false, "X-Otp": false, "X-Passcode": false, "X-Passphrase": false, "X-Temp-Pwd": false,
+		"X-Encryption-Key": false, "X-Signing-Key": false, "X-Cloud-Trace-Context": false, "Sentry-Trace": false, "Traceresponse": false,
+		"X-Author": true, "X-Auth-Code": true, "X-Ach-Trace-Number": true, "X-Slot-Price": true,
+	}
+	w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+		for name := range isReplayed {
+			w.Header().Set(name, "1")
+		}
+		w.WriteHeader(http.StatusCreated)
+	}, idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+
+	for name, want := range isReplayed {
+		if got := w.Header().Get(name) != ""; got != want {
+			t.Errorf("%s is replayed: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+// smallStore declares a limit for outcomes, as DynamoDB's driver does.
+type smallStore struct{ driver.Driver }
+
+func (s smallStore) Capabilities() driver.Capabilities {
+	caps := s.Driver.Capabilities()
+	caps.MaxOutcome, caps.Features = 4<<10, 0
+	return caps
+}
+
+func TestUnlistedHeaderDoesNotMakeAResponseTooLargeToStore(t *testing.T) {
+	t.Parallel()
+	for name, op := range map[string]*idem.Operation{
+		"WithMaxResultSize": stores.Operation(t, "orders", memory(t), idem.AtLeastOnce, idem.WithMaxResultSize(4<<10)),
+		"the store's limit": stores.Operation(t, "orders", smallStore{memory(t)}, idem.AtLeastOnce),
+	} {
+		protect, err := idemhttp.New(op, idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+		testenv.Must(t, err)
+		h := protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Subscription-Id", "sub-1")
+			w.Header().Set("Content-Security-Policy", strings.Repeat("x", 2<<10))
+			w.WriteHeader(http.StatusCreated)
+			_, _ = w.Write(make([]byte, 3<<10))
+		}))
+
+		for range 2 {
+			r, w := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/orders", nil), httptest.NewRecorder()
+			r.Header.Set(idemhttp.DefaultKeyHeader, "k")
+			h.ServeHTTP(w, r)
+			if id := w.Header().Get("X-Subscription-Id"); w.Code != http.StatusCreated || id != "sub-1" {
+				t.Errorf("%s: got %d with the ID %q, want 201 with sub-1", name, w.Code, id)
 			}
 		}
 	}
