@@ -25,7 +25,9 @@ func TestGoroutineReceivesTheSameAnswerBeforeAndAfterItsHandlerReturns(t *testin
 	emails := stores.Operation(t, "emails", stores.Memory(t), idem.AtLeastOnce, quiet)
 	protect, err := idemhttp.New(op, idemgin.WithPrincipal(func(*gin.Context) (string, error) { return "ann", nil }))
 	testenv.Must(t, err)
-	notify := func(ctx context.Context) (string, error) { return enlist.OutgoingKey(idem.ContextWithPurpose(ctx, "notify")) }
+	notify := func(ctx context.Context) (string, error) {
+		return enlist.OutgoingKey(idem.ContextWithPurpose(ctx, "notify"))
+	}
 	wantRefusals := func(when string, ctx context.Context) {
 		unscoped := idem.Do(ctx, "7", func(context.Context) error { return nil }, idem.On(emails))
 		if _, err := notify(ctx); !errors.Is(err, idem.ErrConfig) || !errors.Is(unscoped, idem.ErrConfig) {
