@@ -231,6 +231,29 @@ func TestReplicasThatEnqueueTheSameJobsInOppositeOrdersDoNotDeadlock(t *testing.
 	})
 }
 
+// A replica may find a large job's key locked by the other. If it went on to later keys and came back,
+// each could end up waiting for the other.
+func TestReplicasThatRepeatTheSameLargeJobsDoNotDeadlock(t *testing.T) {
+	t.Parallel()
+	q := newBilling(servers["postgres"].open(t), nil)
+	jobs := renewals(5)
+	for i := range jobs {
+		jobs[i].Note = strings.Repeat("x", 5<<10)
+	}
+	for round := 0; round < 10 && !t.Failed(); round++ {
+		var replicas sync.WaitGroup
+		for range 2 {
+			replicas.Go(func() {
+				if err := q.commit(jobs...); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		replicas.Wait()
+	}
+	q.wantEachOnce(jobs...)
+}
+
 // listWaitingJobs stores a full batch of jobs, makes b send only full batches, and lists the jobs.
 // other is a store without batches, like another replica's.
 func (b *testStore) listWaitingJobs() (listed []driver.UnfinishedKey, probe *batch.Probe, other driver.Driver) {
