@@ -137,6 +137,37 @@ func TestNewJobStaysInItsTenantsTableAndWaitsForResumeOnlyIfItMust(t *testing.T)
 	}
 }
 
+// Open and Resume reuse a connection, so this tracer sees the pool open one only for a request.
+func TestTracerOfNewConnectionsDoesNotMakeJobsWaitForResume(t *testing.T) {
+	t.Parallel()
+	_, plain := schemaWith(t, idemsql.DefaultTable)
+	config := plain.Config()
+	config.ConnConfig.Tracer = spans{}
+	config.BeforeConnect = func(ctx context.Context, _ *pgx.ConnConfig) error {
+		ctx.Value(spanKey{})
+		return nil
+	}
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	testenv.Must(t, err)
+	t.Cleanup(pool.Close)
+	testenv.Must(t, pool.Ping(t.Context()))
+	op, err := idem.New("events", openStore(t, pool), idem.AtLeastOnce)
+	testenv.Must(t, err)
+	runs := 0
+	announce, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+		runs++
+		return nil
+	})
+	testenv.Must(t, err)
+	testenv.Must(t, errors.Join(announce(t.Context(), "order-6"), op.Drain(t.Context()), op.ResumeOnce(t.Context())))
+
+	pool.Reset()
+	testenv.Must(t, errors.Join(announce(context.WithValue(t.Context(), spanKey{}, "span"), "order-7"), op.Drain(t.Context())))
+	if runs != 2 {
+		t.Errorf("%d jobs ran, want both", runs)
+	}
+}
+
 func TestFailedJobKeepsItsLastErrorInItsTenantsTable(t *testing.T) {
 	t.Parallel()
 	home, homePool := schemaWith(t, idemsql.DefaultTable)

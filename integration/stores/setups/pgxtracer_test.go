@@ -2,6 +2,7 @@ package setups_test
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/integration/internal/production"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	fixtures "github.com/idem-go/idem/internal/testenv/stores"
@@ -91,5 +93,28 @@ func TestTracerSeesTheReleaseOfABrokenConnection(t *testing.T) {
 	pool.Close() // waits for the connections that are held
 	if got := g.held.Load(); got != 0 {
 		t.Errorf("the tracer counts %d held connections, want 0", got)
+	}
+}
+
+// If another process migrates and runs Resume, this one borrows every connection with a span.
+func TestJobsStartAtOnceIfEveryRequestHasASpan(t *testing.T) {
+	t.Parallel()
+	place := allstores.NewPlace(t, testenv.Postgres)
+	ctx, span := production.Traces.Tracer("test").Start(t.Context(), "request")
+	defer span.End()
+	store, err := idempgx.Open(ctx, production.PgxPool(t, place.DSN), idemsql.WithTable(place.Table), idemsql.WithSweep(0))
+	testenv.Must(t, err)
+	t.Cleanup(func() { _ = store.Close() })
+	op := fixtures.Operation(t, "events", store, idem.AtLeastOnce)
+	runs := 0
+	announce, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+		runs++
+		return nil
+	})
+	testenv.Must(t, err)
+
+	testenv.Must(t, errors.Join(announce(ctx, "order-7"), op.Drain(t.Context())))
+	if runs != 1 {
+		t.Errorf("the job ran %d times without Resume, want once", runs)
 	}
 }

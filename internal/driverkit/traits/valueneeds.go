@@ -3,6 +3,7 @@ package traits
 import (
 	"context"
 	"log/slog"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,8 +27,8 @@ type valueNeeds struct {
 	sufficient [][]any // sets of context keys whose values were enough to borrow a connection
 }
 
-// areMet reports whether ctx has all the values of a sufficient set. known is false if no hook has
-// looked for any while a connection was borrowed.
+// areMet reports whether ctx has all the values of a sufficient set. known is false if no
+// borrowing was observed, as on Redis.
 func (n *valueNeeds) areMet(ctx context.Context) (met, known bool) {
 	n.mu.RLock()
 	sets := n.sufficient
@@ -74,29 +75,34 @@ type BorrowLookups struct {
 
 	routing *TenantRouting
 
-	mu     sync.Mutex
-	looked bool
-	found  []any
-	ended  bool
+	mu    sync.Mutex
+	found []any
+	ended bool
 }
 
 // Value implements [context.Context].
 func (l *BorrowLookups) Value(key any) any {
 	value := l.Context.Value(key)
-	if key == cancelContextKey || l.routing.isIgnoredContextKey(key) {
+	if value == nil || key == cancelContextKey || l.routing.isIgnoredContextKey(key) || isSpanKey(key) {
 		return value
 	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.looked = true
-	if value != nil && !l.ended {
+	if !l.ended {
 		l.found = append(l.found, key)
 	}
 	return value
 }
 
-// Borrowed records that the pool lent a connection.
+// isSpanKey recognizes OpenTelemetry's span. No hook can require that, because its API returns an empty
+// span for a context without one, but a process without Resume may never show it.
+func isSpanKey(key any) bool {
+	return key != nil && reflect.TypeOf(key).PkgPath() == "go.opentelemetry.io/otel/trace"
+}
+
+// Borrowed records that the pool lent a connection. That counts even if no hook looked for a value,
+// because one that selects a tenant has to look every time, while a tracer may see only new connections.
 func (l *BorrowLookups) Borrowed() {
 	if l == nil {
 		return
@@ -104,9 +110,6 @@ func (l *BorrowLookups) Borrowed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
-	if !l.looked {
-		return
-	}
 
 	n := &l.routing.valueNeeds
 	n.mu.Lock()
