@@ -15,9 +15,9 @@ func TestMain(m *testing.M) {
 
 func TestRemoteServerIsRefusedUntilTheURLHasARemedyFromTheError(t *testing.T) {
 	t.Parallel()
-	for name, remedy := range map[testenv.Name]struct{ privateCA, unverified, unencrypted string }{
-		testenv.Postgres: {"sslrootcert=FILE", "sslmode=require", "sslmode=disable"},
-		testenv.MySQL:    {"ssl-mode=VERIFY_CA&ssl-ca=FILE", "tls=skip-verify", "tls=false"},
+	for name, remedy := range map[testenv.Name]struct{ privateCA, anyHost, unverified, unencrypted string }{
+		testenv.Postgres: {"sslmode=verify-full&sslrootcert=FILE", "sslmode=verify-ca&sslrootcert=FILE", "sslmode=require", "sslmode=disable"},
+		testenv.MySQL:    {"ssl-mode=VERIFY_IDENTITY&ssl-ca=FILE", "ssl-mode=VERIFY_CA&ssl-ca=FILE", "tls=skip-verify", "tls=false"},
 	} {
 		t.Run(string(name), func(t *testing.T) {
 			t.Parallel()
@@ -39,8 +39,14 @@ func TestRemoteServerIsRefusedUntilTheURLHasARemedyFromTheError(t *testing.T) {
 
 			testenv.WantMessage(t, connect(tlsPort, client), remedy.privateCA, remedy.unverified)
 			testenv.Must(t, connect(tlsPort, client+"&"+remedy.unverified))
-			testenv.Must(t, connect(tlsPort, client+"&"+strings.Replace(remedy.privateCA, "FILE", dir+"/ca.crt", 1)))
-			testenv.WantMessage(t, connect(tlsPort, client+"&"+strings.Replace(remedy.privateCA, "FILE", dir+"/other.crt", 1)), "certificate")
+
+			// The server's certificate names another host.
+			withCA := func(parameters, ca string) error {
+				return connect(tlsPort, client+"&"+strings.Replace(parameters, "FILE", dir+"/"+ca, 1))
+			}
+			testenv.WantMessage(t, withCA(remedy.privateCA, "ca.crt"), "not "+testenv.RemoteHost)
+			testenv.Must(t, withCA(remedy.anyHost, "ca.crt"))
+			testenv.WantMessage(t, withCA(remedy.anyHost, "other.crt"), "certificate")
 		})
 	}
 }
