@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/jmoiron/sqlx"
 
@@ -65,6 +66,9 @@ func checkIDs[R Row](rows []R) error {
 		id := row.RowID()
 		if strings.TrimSpace(id) == "" {
 			return fmt.Errorf("the import did not start because row %d has no ID; give it one that stays the same in every file", i+1)
+		}
+		if !utf8.ValidString(id) {
+			return fmt.Errorf("the import did not start because row %d has the ID %q, which isn't UTF-8; convert the file", i+1, id)
 		}
 		if first, isRepeated := positions[id]; isRepeated {
 			return fmt.Errorf("the import did not start because rows %d and %d have the ID %q; delete the later row if it's a copy, "+

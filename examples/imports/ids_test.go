@@ -69,6 +69,7 @@ func TestFileWithABlankOrRepeatedIDImportsNothing(t *testing.T) {
 	t.Parallel()
 	l := ledger{crowd.Postgres(t, imports.Schema), imports.InsertPayments}
 	for advice, lastRow := range map[string]imports.Payment{
+		"isn't UTF-8":                          {ID: "M\xfcller", Account: "ann", Cents: 450},
 		"row 15008 has no ID":                  {ID: " ", Account: "ann", Cents: 450},
 		`rows 2 and 15008 have the ID "\"tx,1`: statement()[1],
 	} {

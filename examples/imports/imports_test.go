@@ -162,7 +162,7 @@ func TestRowThatTheHashCannotTellApartIsRefusedAnywhereInAChunk(t *testing.T) {
 	t.Parallel()
 	db := crowd.Postgres(t, imports.Schema)
 	for _, latin1 := range []string{"M\xfcller", "M\xf6ller"} {
-		file := []imports.Payment{{ID: "tx-1"}, {ID: latin1}}
+		file := []imports.Payment{{ID: "tx-1"}, {ID: "tx-2", Account: latin1}}
 		err := runImport(t.Context(), db, file, func(context.Context, *sqlx.Tx, []imports.Payment) error { return nil })
 		if !errors.Is(err, idem.ErrConfig) {
 			t.Errorf("%q: got %v, want ErrConfig", latin1, err)
