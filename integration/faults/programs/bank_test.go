@@ -298,7 +298,7 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	b.operations = [payoutKinds]*idem.Operation{
 		resumed:    leased("resumed", keys, idem.AtLeastOnce),
 		reconciled: leased("reconciled", keys, idem.AtMostOnce, notRun, idem.WithRetention(day)),
-		scheduled:  leased("scheduled", keys, idem.AtLeastOnce),
+		scheduled:  leased("scheduled", keys, idem.AtLeastOnce, idem.WithConcurrentJobs(2)),
 		nested:     leased("nested", keys, idem.AtLeastOnce, idem.WithRetention(100*day)),
 		reordered:  operation("orders", ledger, idem.ExactlyOnce),
 		withdrawn:  withdrawals(),

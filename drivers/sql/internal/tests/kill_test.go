@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,15 +50,23 @@ func killProcess(k killSpec) error {
 		return err
 	}
 	c := faults.CrasherFromEnv()
+	var isCalling atomic.Bool
 	r := &recorder{Connector: connector, after: func(statement string) error {
-		word, _, _ := strings.Cut(statement, " ")
-		c.Point("sent " + word)
+		if isCalling.Load() {
+			word, _, _ := strings.Cut(statement, " ")
+			c.Point("sent " + word)
+		}
 		return nil
 	}}
 	op, err := k.operation(sqlx.NewDb(sql.OpenDB(r), cmp.Or(k.Driver, "sqlite")), c)
 	if err != nil {
 		return err
 	}
+	// Otherwise, the call would verify the store, whose trial writes look like a claim and an outcome.
+	if err := op.Verify(context.Background()); err != nil {
+		return err
+	}
+	isCalling.Store(true)
 	_, err = idem.Execute(context.Background(), k.Key, k.effect(c), idem.On(op))
 	return err
 }

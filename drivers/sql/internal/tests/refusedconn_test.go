@@ -49,6 +49,7 @@ func TestClaimWithALostReplyIsReleasedWhenTheServerAcceptsConnectionsAgain(t *te
 	testenv.Must(t, err)
 	op, err := idem.New("transfers", store, idem.AtMostOnce)
 	testenv.Must(t, err)
+	testenv.Must(t, op.Verify(t.Context())) // a call waits only five seconds for its own check
 	run := func(context.Context) error { return nil }
 	testenv.Must(t, idem.Do(t.Context(), "first use of the statements", run, idem.On(op)))
 
