@@ -9,13 +9,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-// The last release ignores the note on a result that lacks a field, and reads an empty nullable
-// string as null. The checkout must not take that release's own copies for unreadable either.
-func TestLossesOfTheLastReleaseStayTheSameBesideTheCheckout(t *testing.T) {
+func TestEachVersionNoticesTheOthersLostFieldAndKeepsItsEmptyString(t *testing.T) {
 	t.Parallel()
 	want := map[string]report{
-		"result that lacks a field": {Answer: "{Receipt:receipt for order-7, first: true cents:0}, <nil>"},
-		"empty nullable string":     {Answer: "{Text: Valid:false}, <nil>"},
+		"result that lacks a field": {Answer: "unreadable"},
+		"empty nullable string":     {Answer: "{Text: Valid:true}, <nil>"},
 	}
 	scenarios := slices.Collect(maps.Keys(want))
 
