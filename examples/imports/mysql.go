@@ -23,7 +23,7 @@ func MySQLSchema() []string {
 func InsertMySQLPayments(ctx context.Context, tx *sqlx.Tx, payments []Payment) error {
 	// MySQL doesn't report which rows a statement added, so each one is marked with this attempt.
 	attempt := rand.Text()
-	var ids, values []any
+	ids, values := make([]any, 0, len(payments)), make([]any, 0, 4*len(payments))
 	for _, p := range payments {
 		ids, values = append(ids, p.ID), append(values, p.ID, p.Account, p.Cents, attempt)
 	}
@@ -47,16 +47,17 @@ func InsertMySQLPayments(ctx context.Context, tx *sqlx.Tx, payments []Payment) e
 }
 
 type storedPayment struct {
-	Payment
-
-	IsNew bool `db:"is_new"`
+	ID      string `db:"id"`
+	Account string `db:"account"`
+	Cents   int64  `db:"cents"`
+	IsNew   bool   `db:"is_new"`
 }
 
 // checkStored compares in Go, so that it also notices a column that merged or shortened the IDs.
 func checkStored(payments []Payment, stored []storedPayment) error {
 	byID := make(map[string]Payment, len(stored))
 	for _, p := range stored {
-		byID[p.ID] = p.Payment
+		byID[p.ID] = Payment{ID: p.ID, Account: p.Account, Cents: p.Cents}
 	}
 
 	var changed []string

@@ -45,5 +45,5 @@ func answerDNSQuery(conn net.Conn) {
 	if question == name+addressIN {
 		reply = id + "\x85\x80\x00\x01\x00\x01\x00\x00\x00\x00" + question + question + "\x00\x00\x00\x3c\x00\x04\x7f\x00\x00\x01"
 	}
-	_, _ = conn.Write(append([]byte{0, byte(len(reply))}, reply...)) //nolint:gosec // the tests' names are short
+	_, _ = conn.Write(append([]byte{0, byte(len(reply))}, reply...)) // the tests' names are short
 }

@@ -16,7 +16,7 @@ import (
 
 func TestJSONColumnIsUsableWhateverTheRequestPutInIt(t *testing.T) {
 	t.Parallel()
-	for _, body := range []string{`{}`, `{"Metadata": null}`, `{"Metadata": { "note": "<b>" }}`, `{"Metadata": "null"}`, `{"Metadata": []}`} {
+	for _, body := range []string{`{}`, `{"metadata": null}`, `{"metadata": { "note": "<b>" }}`, `{"metadata": "null"}`, `{"metadata": []}`} {
 		wantUsableColumn[null.JSON](t, body)
 		wantUsableColumn[types.JSONText](t, body)
 	}
@@ -24,7 +24,9 @@ func TestJSONColumnIsUsableWhateverTheRequestPutInIt(t *testing.T) {
 
 func wantUsableColumn[Column any](t *testing.T, body string) {
 	t.Helper()
-	var order struct{ Metadata Column }
+	var order struct {
+		Metadata Column `json:"metadata"`
+	}
 	testenv.Must(t, json.Unmarshal([]byte(body), &order))
 	wantUsable(t, order)
 	if replayed, _, err := replay(t, order, idem.WithCodec(codec.JSON())); err != nil || asJSON(replayed) != asJSON(order) {

@@ -74,8 +74,8 @@ func restartAsStandby(t *testing.T, server *testenv.Private, admin *sql.DB) {
 	var data string
 	testenv.Must(t, admin.QueryRowContext(t.Context(), "SHOW data_directory").Scan(&data))
 	server.Kill()
-	testenv.Must(t, os.WriteFile(filepath.Join(data, "standby.signal"), nil, 0o666)) //nolint:gosec // the server runs as another user
-	testenv.Must(t, os.Chmod(filepath.Join(data, "standby.signal"), 0o666))          //nolint:gosec // as above
+	testenv.Must(t, os.WriteFile(filepath.Join(data, "standby.signal"), nil, 0o666)) // the server runs as another user
+	testenv.Must(t, os.Chmod(filepath.Join(data, "standby.signal"), 0o666))
 	server.Up()
 }
 

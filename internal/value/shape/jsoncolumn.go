@@ -34,8 +34,8 @@ func isSQLValueWithJSON(t reflect.Type) bool {
 }
 
 // isRespelledJSONColumn reports whether two values of such a type differ only in how they spell
-// their JSON. It isn't enough that both are NULL, because a flag may tell "set to null" from "not
-// set."
+// their JSON. It isn't enough that both are NULL, because a flag may tell a column that was
+// cleared from one that wasn't mentioned.
 func isRespelledJSONColumn(a, b reflect.Value) bool {
 	if reflect.DeepEqual(a.Interface(), b.Interface()) {
 		return true
