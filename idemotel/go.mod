@@ -3,7 +3,7 @@ module github.com/idem-go/idem/idemotel
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105102052-a3bd0ac63309
+	github.com/idem-go/idem v0.0.0-20270105155243-f5a8644f0d8a
 	go.opentelemetry.io/otel v1.28.0
 	go.opentelemetry.io/otel/metric v1.28.0
 	go.opentelemetry.io/otel/sdk v1.28.0

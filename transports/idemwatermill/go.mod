@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20270105102052-a3bd0ac63309
+	github.com/idem-go/idem v0.0.0-20270105155243-f5a8644f0d8a
 	go.uber.org/goleak v1.3.0
 )
 
