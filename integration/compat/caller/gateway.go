@@ -35,14 +35,8 @@ func overGateway(ctx context.Context, p *play) string {
 
 	address := os.Getenv("IDEM_TEST_GATEWAY")
 	program := filepath.Join(filepath.Dir(os.Args[0]), "idem")
-	gateway := exec.CommandContext(ctx, program, "serve",
+	gateway := exec.CommandContext(ctx, program, "serve", "--keys-per-host",
 		"--listen", address, "--admin", "127.0.0.1:0", "--upstream", service.URL, "--store", "sqlite:"+database, "--config", config)
-	// The previous release always keeps keys for each host, and doesn't know the flag.
-	help, err := exec.CommandContext(ctx, program, "serve", "--help").Output()
-	check(err)
-	if strings.Contains(string(help), "--keys-per-host") {
-		gateway.Args = append(gateway.Args, "--keys-per-host")
-	}
 	check(gateway.Start())
 	defer func() {
 		_ = gateway.Process.Kill()

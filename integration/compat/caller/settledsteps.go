@@ -12,9 +12,7 @@ import (
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
-// ofUnreleased has the scenarios that don't compile with the last release, whose copy of this file
-// unpack.sh replaces. Move them elsewhere after the next release.
-var ofUnreleased = map[string]scenario{
+var ofSettledSteps = map[string]scenario{
 	"step settled from code": stoppedSaga(func(ctx context.Context, op *idem.Operation, p *play) error {
 		return op.Resolve(ctx, p.key, idem.Succeeded("tr_1"), idem.WithScope("pay out"), idem.AtStep("pay"))
 	}),
