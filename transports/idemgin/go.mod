@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/gin-gonic/gin v1.9.1
-	github.com/idem-go/idem v0.0.0-20270105155243-f5a8644f0d8a
+	github.com/idem-go/idem v0.0.0-20270105164045-420cd9af3ae7
 )
 
 require (

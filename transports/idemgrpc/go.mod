@@ -3,8 +3,8 @@ module github.com/idem-go/idem/transports/idemgrpc
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105155243-f5a8644f0d8a
-	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270105155243-f5a8644f0d8a
+	github.com/idem-go/idem v0.0.0-20270105164045-420cd9af3ae7
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270105164045-420cd9af3ae7
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
 	google.golang.org/grpc v1.64.0
 	google.golang.org/protobuf v1.33.0

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemkafka
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105155243-f5a8644f0d8a
+	github.com/idem-go/idem v0.0.0-20270105164045-420cd9af3ae7
 	github.com/twmb/franz-go v1.20.0
 	github.com/twmb/franz-go/pkg/kmsg v1.12.0
 )
