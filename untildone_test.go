@@ -1,0 +1,202 @@
+package idem_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+var errNoFunds = errors.New("insufficient funds")
+
+func newPayments(t *testing.T, store driver.Driver, alias idem.Alias, opts ...idem.OperationOption) *idem.Operation {
+	t.Helper()
+	return stores.Operation(t, alias, store, idem.AtLeastOnce, append(opts, idem.ReplayableSentinel("funds", errNoFunds))...)
+}
+
+// wrapUntilDone returns a function whose runs end as the given ones do, in order, and then succeed.
+func wrapUntilDone(t *testing.T, op *idem.Operation, runs ...func() error) func(context.Context, string) (string, error) {
+	t.Helper()
+	next := make(chan func() error, len(runs))
+	for _, run := range runs {
+		next <- run
+	}
+	close(next)
+	pay, err := idem.Wrap(op, "charge", idem.KeyOf(func(id string) string { return id }), func(context.Context, string) (string, error) {
+		if run, ok := <-next; ok {
+			return "", run()
+		}
+		return "paid", nil
+	}, idem.UntilDone(), idem.WithUniqueKeys())
+	testenv.Must(t, err)
+	return pay
+}
+
+func timeOut() error { return context.DeadlineExceeded }
+func decline() error { return errNoFunds }
+
+func wantPending(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, idem.ErrPending) || errors.Is(err, errNoFunds) || errors.As(err, new(*idem.ReplayedError)) {
+		t.Errorf("got %v, want ErrPending and no sign of a failure", err)
+	}
+}
+
+func wantStoredDecline(t *testing.T, err error) {
+	t.Helper()
+	if !errors.Is(err, errNoFunds) || !errors.As(err, new(*idem.ReplayedError)) {
+		t.Errorf("got %v, want a ReplayedError with the decline", err)
+	}
+}
+
+func wantState(t *testing.T, op *idem.Operation, want driver.State) {
+	t.Helper()
+	record, _, err := op.Inspect(t.Context(), "order-7", idem.WithScope("charge"))
+	if err != nil || record.State != want {
+		t.Errorf("%s: got the state %v and %v, want %v", op.Alias(), record.State, err, want)
+	}
+}
+
+func TestUntilDoneCallWithoutAStoredOutcomeIsPendingAndResumed(t *testing.T) {
+	t.Parallel()
+	for name, first := range map[string]func() error{
+		"timeout":                timeOut,
+		"panic":                  func() error { panic(errNoFunds) },
+		"transient decline":      func() error { return idem.Transient(errNoFunds) },
+		"another call's failure": func() error { return &idem.ReplayedError{Message: "sold out"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				op := newPayments(t, stores.Memory(t), "payments")
+				wantPending(t, testenv.ErrorOf(wrapUntilDone(t, op, first)(t.Context(), "order-7")))
+
+				time.Sleep(time.Minute)
+				testenv.Must(t, op.ResumeOnce(t.Context()))
+				wantState(t, op, driver.StateCompleted)
+			})
+		})
+	}
+}
+
+func TestUntilDoneGivesEveryCallerTheStoredDecline(t *testing.T) {
+	t.Parallel()
+	pay := wrapUntilDone(t, newPayments(t, stores.Memory(t), "payments"), decline)
+	for range 2 {
+		wantStoredDecline(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+	}
+}
+
+func TestUntilDoneReportsAReconcilersFailureAsStored(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newPayments(t, stores.Memory(t), "payments", idem.WithRerunWindow(time.Hour), idem.WithReconcileAfter(0),
+			idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Failed(errNoFunds), nil }))
+		pay := wrapUntilDone(t, op, timeOut)
+		wantPending(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+
+		time.Sleep(2 * time.Hour)
+		for range 2 {
+			wantStoredDecline(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+		}
+	})
+}
+
+func TestOuterCallWaitsForANestedUntilDoneCallsOutcome(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	pay := wrapUntilDone(t, newPayments(t, store, "payments"), timeOut, decline)
+	requests := newPayments(t, store, "requests")
+	request := func() (idem.Result[string], error) {
+		return idem.ExecuteResult(t.Context(), "request-1", func(ctx context.Context) (string, error) {
+			return idem.Step(ctx, "pay", func(ctx context.Context) (string, error) { return pay(ctx, "order-7") })
+		}, idem.On(requests), idem.WithScope("ann"))
+	}
+
+	wantPending(t, testenv.ErrorOf(request()))
+	res, err := request()
+	wantStoredDecline(t, err)
+	if !res.Recorded {
+		t.Error("the outer call didn't store the decline")
+	}
+}
+
+func TestUntilDoneRefusesSettingsThatCannotFinishACall(t *testing.T) {
+	t.Parallel()
+	key := idem.KeyOf(func(id string) string { return id })
+	wrap := func(g idem.Guarantee, opts ...idem.OperationOption) error {
+		return testenv.ErrorOf(idem.Wrap(stores.Operation(t, "payments", stores.Memory(t), g, opts...), "charge", key,
+			func(context.Context, string) (string, error) { return "", nil }, idem.UntilDone()))
+	}
+	testenv.WantMessage(t, wrap(idem.AtMostOnce), "UntilDone", "only an AtLeastOnce function")
+	testenv.WantMessage(t, wrap(idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyRelease)), "UntilDone", "PolicyCache")
+	testenv.WantMessage(t, wrap(idem.AtLeastOnce, idem.WithFailOpen()), "UntilDone", "WithFailOpen")
+
+	_, err := idem.Later(newPayments(t, stores.Memory(t), "jobs"), "charge", key, func(context.Context, string) error { return nil }, idem.UntilDone())
+	testenv.WantMessage(t, err, "a job already runs until it's done")
+}
+
+func TestBacklogIncludesPendingCallsThatNoOneResumes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newPayments(t, stores.Memory(t), "payments")
+		pay := wrapUntilDone(t, op, timeOut)
+		wantPending(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+		testenv.Must(t, testenv.ErrorOf(pay(t.Context(), "order-8")))
+
+		time.Sleep(time.Hour)
+		got, err := core.Of(op).Backlogs(t.Context())
+		if want := (core.Backlog{Name: "charge", Calls: 1, Oldest: time.Hour}); err != nil || len(got) != 1 || got[0] != want {
+			t.Errorf("got %+v and %v, want %+v", got, err, want)
+		}
+	})
+}
+
+func TestRegistryResumesEveryOperationThatHasSomethingToResume(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		payments, refunds, late := newPayments(t, store, "payments"), newPayments(t, store, "refunds"), newPayments(t, store, "late")
+		registry, err := idem.NewRegistry(nil, payments, refunds, late, newPayments(t, store, "idle"))
+		testenv.Must(t, err)
+		testenv.WantMessage(t, registry.Resume(t.Context()), "nothing to resume")
+
+		beginPayment := func(op *idem.Operation) {
+			wantPending(t, testenv.ErrorOf(wrapUntilDone(t, op, timeOut)(t.Context(), "order-7")))
+		}
+		beginPayment(payments)
+		beginPayment(refunds)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := make(chan error)
+		go func() { ended <- registry.Resume(ctx) }()
+		synctest.Wait()
+		beginPayment(late)
+
+		time.Sleep(time.Minute)
+		stop()
+		testenv.Must(t, <-ended)
+		for _, op := range []*idem.Operation{payments, refunds, late} {
+			wantState(t, op, driver.StateCompleted)
+		}
+	})
+}
+
+func TestStepAndStepKeyOutsideARunNameTheIdiomForUnitTests(t *testing.T) {
+	t.Parallel()
+	_, err := idem.Step(t.Context(), "charge", func(context.Context) (int, error) { return 0, nil })
+	testenv.WantMessage(t, err, "idem.Do", "#unit-test-a-handler")
+
+	defer func() {
+		message, _ := recover().(string)
+		testenv.WantMessage(t, errors.New(message), "idem.Do", "#unit-test-a-handler")
+	}()
+	attempt, _ := idem.FromContext(t.Context())
+	attempt.StepKey("charge")
+}
