@@ -24,7 +24,7 @@ func TestUnknownSettingIsNamedWithoutAPassword(t *testing.T) {
 
 func TestEverySettingThatIsEncodedCanBeDecoded(t *testing.T) {
 	t.Parallel()
-	want := idemconfig.Operation{Strict: true, StoredFailures: "declared", AcceptFailover: true}
+	want := idemconfig.Operation{Retention: "7d", AcceptFailover: true}
 	file, err := json.Marshal(idemconfig.Config{Operations: idemconfig.Operations{"payments": want}})
 	testenv.Must(t, err)
 

@@ -22,7 +22,7 @@ func TestKeySpaceThatYAMLChangesIsRefused(t *testing.T) {
 		`"010"`: "", "2027": "", "&space 2027 # renamed": "", "charges": "", "": "",
 	} {
 		var config idemconfig.Config
-		file := "store: " + newFile(t) + "\noperations:\n  payments:\n    guarantee: at-least-once\n    strict: true\n    keySpace: " + typed
+		file := "store: " + newFile(t) + "\noperations:\n  payments:\n    guarantee: at-least-once\n    keySpace: " + typed
 		testenv.Must(t, yaml.UnmarshalWithOptions([]byte(file), &config, yaml.Strict()))
 
 		registry, err := idemconfig.Open(t.Context(), config)

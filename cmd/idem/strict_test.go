@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,24 +16,14 @@ func configFile(t *testing.T, text string) string {
 	return path
 }
 
-func TestStrictIsAcceptedButHidden(t *testing.T) {
+func TestStrictIsRefusedWithAdviceToDeleteIt(t *testing.T) {
 	t.Parallel()
-	p := start(t, "--upstream", upstream(t), "--strict", "--config", configFile(t, "strict: true"))
-	if a := p.post("/pay", "k", "500"); a.status != http.StatusCreated {
-		t.Errorf("got %+v, want the status 201", a)
-	}
-	if help := command(t, "serve", "--help"); help.status != exitDone || strings.Contains(help.stdout, "strict") {
-		t.Errorf("got %+v, want help that doesn't mention strict", help)
-	}
-}
-
-func TestStrictCannotBeTurnedOff(t *testing.T) {
-	t.Parallel()
-	off := configFile(t, "strict: false")
-	for _, args := range [][]string{{"--strict=false"}, {"--config", off}, {"--config", off, "--strict"}} {
+	for _, args := range [][]string{
+		{"--strict"}, {"--strict=false"}, {"--config", configFile(t, "strict: true")}, {"--config", configFile(t, "strict: false")},
+	} {
 		got := command(t, append([]string{"serve"}, args...)...)
-		if got.status != exitFailed || !strings.Contains(got.stderr, "remove the setting") {
-			t.Errorf("%q: got %+v, want a refusal that says what to do", args, got)
+		if got.status == exitDone || !strings.Contains(got.stderr, "no longer exists; delete it") {
+			t.Errorf("%q: got %+v, want a refusal that says to delete the setting", args, got)
 		}
 	}
 }
