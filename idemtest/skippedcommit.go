@@ -70,9 +70,8 @@ func (w *world) checkSkippedCommits() {
 			w.addProblem(problem{
 				fmt.Sprintf("an earlier run committed the writes%s, but the retry took a different path and ended the call without them", label),
 				"Refund or compensate only after an error that is registered with idem.Replayable or idem.ReplayableSentinel, " +
-					"and that proves that no run of the failed step took effect. Return all other errors, such as a timeout, " +
-					"without compensating, so that a retry finishes the call. If the writes are harmless, such as an audit entry, " +
-					"make them without StepOn.",
+					"and proves that no run took effect. Return all other errors, so that a retry finishes the call. " +
+					"Make harmless writes without StepOn.",
 			})
 			return
 		}
