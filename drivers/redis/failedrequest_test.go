@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -95,7 +96,9 @@ var storeCalls = map[string]func(b *testStore, p driver.ClaimParams) storeCall{
 		return callWith((*idemredis.Store).Purge, driver.PurgeParams{Limit: 1})
 	},
 	"a record's format": func(_ *testStore, p driver.ClaimParams) storeCall {
-		return callWith((*idemredis.Store).IsFirstFormat, driver.Record{Key: p.Key, State: driver.StateReleased})
+		return func(ctx context.Context, s *idemredis.Store) error {
+			return testenv.ErrorOf(traits.Of(s).FirstFormat.Recognizes(ctx, driver.Record{Key: p.Key, State: driver.StateReleased}))
+		}
 	},
 }
 
@@ -179,10 +182,10 @@ func TestSearchThatFailsNeverRulesOutTheFirstFormat(t *testing.T) {
 			}
 
 			disarm := client.failNth(n)
-			during := b.MayHaveFirstFormat(t.Context())
+			during := traits.Of(b).FirstFormat.MayHaveRecords(t.Context())
 			failed = disarm()
-			after := b.MayHaveFirstFormat(t.Context())
-			first, err := b.IsFirstFormat(t.Context(), driver.Record{Key: key("other")})
+			after := traits.Of(b).FirstFormat.MayHaveRecords(t.Context())
+			first, err := traits.Of(b).FirstFormat.Recognizes(t.Context(), driver.Record{Key: key("other")})
 			if during != (hasFirstFormat || failed != "") || after != hasFirstFormat || first != hasFirstFormat || err != nil {
 				t.Errorf("with the first format: %t, and the failure of %.100q: got %t, then %t, and for a record, %t and %v",
 					hasFirstFormat, failed, during, after, first, err)

@@ -26,38 +26,31 @@ var (
 	firstFormatMarkerScript = newScript("firstformat_note.lua")
 )
 
-// firstFormatSearch tracks a scan for first-format records, which is spread over many calls.
-type firstFormatSearch struct {
+// firstFormatDetector implements firstformat.Detector with a scan that's spread over many calls.
+type firstFormatDetector struct {
+	store  *Store
 	result atomic.Pointer[string] // nil until it's known
 
 	mu     sync.Mutex
 	cursor listCursor
 }
 
-// MayHaveFirstFormat reports whether the store may contain first-format records (see
-// [idem.WithFirstFormat]). Until it knows, it returns true and scans about a thousand more keys on
-// each call. It's safe for concurrent use.
-//
-// The scan never finishes if the Redis user lacks the SCAN permission, so in that case, pass
-// [idem.WithFirstFormat](false) to save each call a read. Do so only if the first release never
-// used the store, or its requests run again.
-//
-// [idem.WithFirstFormat]: https://pkg.go.dev/github.com/idem-go/idem#WithFirstFormat
-func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
-	search := &s.firstFormatSearch
-	if search.result.Load() == nil && search.mu.TryLock() {
+// MayHaveRecords returns true until it knows better, and scans about a thousand more keys on each
+// call. The scan never finishes if the Redis user lacks the SCAN permission.
+func (d *firstFormatDetector) MayHaveRecords(ctx context.Context) bool {
+	if d.result.Load() == nil && d.mu.TryLock() {
 		done := make(chan struct{})
 		// Search in a goroutine, because some clients ignore the context while a request hangs.
 		go func() {
 			defer close(done)
-			defer search.mu.Unlock()
+			defer d.mu.Unlock()
 
-			answer, err := s.searchFirstFormat(ctx)
+			answer, err := d.search(ctx)
 			if err != nil && isRefusedCommand(err) {
 				answer = firstFormatSearchDenied
 			}
 			if answer != "" {
-				search.result.Store(&answer)
+				d.result.Store(&answer)
 			}
 		}()
 		select {
@@ -66,25 +59,18 @@ func (s *Store) MayHaveFirstFormat(ctx context.Context) bool {
 		}
 	}
 
-	answer := search.result.Load()
+	answer := d.result.Load()
 	return answer == nil || *answer != firstFormatAbsent
 }
 
-// IsFirstFormat reports whether r, a record without an owner, should be treated as one that idem's
-// first release wrote. That's true for any such record once the store is known to have used that
-// format.
-//
-// Until the store knows either way, it decides from r's bytes. If they're ambiguous, it returns an
-// error, and a call that doesn't fail open returns [idem.ErrStore] without running. It's safe for
-// concurrent use.
-//
-// [idem.ErrStore]: https://pkg.go.dev/github.com/idem-go/idem#ErrStore
-func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error) {
-	if known := s.firstFormatSearch.result.Load(); known != nil && *known != firstFormatSearchDenied {
+// Recognizes accepts any record once the store is known to have used the first format. Until that's
+// known either way, it decides from r's bytes, and returns an error if they're ambiguous.
+func (d *firstFormatDetector) Recognizes(ctx context.Context, r driver.Record) (bool, error) {
+	if known := d.result.Load(); known != nil && *known != firstFormatSearchDenied {
 		return *known == firstFormatFound, nil
 	}
 
-	probe := sendScripts(ctx, s.client, []scriptRequest{firstFormatProbeScript.request(s.redisKey(r.Key))})[0]
+	probe := sendScripts(ctx, d.store.client, []scriptRequest{firstFormatProbeScript.request(d.store.redisKey(r.Key))})[0]
 	if probe.Err != nil {
 		return false, probe.Err
 	}
@@ -94,13 +80,13 @@ func (s *Store) IsFirstFormat(ctx context.Context, r driver.Record) (bool, error
 	if probe.Value == int64(1) {
 		found = []string{firstFormatFound}
 	}
-	answer, err := s.getOrSetFirstFormatMarker(ctx, found...)
+	answer, err := d.getOrSetMarker(ctx, found...)
 
 	switch {
 	case err != nil:
 		return false, err
 	case answer != "":
-		s.firstFormatSearch.result.Store(&answer)
+		d.result.Store(&answer)
 		return answer == firstFormatFound, nil
 	// A released record has no owner in any format, so a missing owner proves nothing.
 	case r.State == driver.StateReleased:
@@ -114,17 +100,17 @@ func isRefusedCommand(err error) bool {
 	return strings.Contains(err.Error(), "NOPERM") || strings.Contains(err.Error(), "unknown command")
 }
 
-// searchFirstFormat scans the next batch of keys. It returns "" if the search isn't finished yet.
-func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
-	if answer, err := s.getOrSetFirstFormatMarker(ctx); answer != "" || err != nil {
+// search scans the next batch of keys. It returns "" if the search isn't finished yet.
+func (d *firstFormatDetector) search(ctx context.Context) (string, error) {
+	if answer, err := d.getOrSetMarker(ctx); answer != "" || err != nil {
 		return answer, err
 	}
-	masters, err := s.masters(ctx)
+	masters, err := d.store.masters(ctx)
 	if err != nil {
 		return "", err
 	}
 
-	l := &pageReader{Store: s, params: driver.ListParams{Limit: maxScanCount}, cursor: s.firstFormatSearch.cursor, masters: masters}
+	l := &pageReader{Store: d.store, params: driver.ListParams{Limit: maxScanCount}, cursor: d.cursor, masters: masters}
 	if id := mastersFingerprint(masters); l.cursor.Masters != id || l.cursor.Done >= len(masters) {
 		l.cursor = listCursor{Masters: id}
 	}
@@ -135,24 +121,24 @@ func (s *Store) searchFirstFormat(ctx context.Context) (string, error) {
 	for i, key := range l.cursor.Keys {
 		probes[i] = firstFormatProbeScript.request(key)
 	}
-	for _, reply := range sendScripts(ctx, s.client, probes) {
+	for _, reply := range sendScripts(ctx, d.store.client, probes) {
 		if reply.Err != nil {
 			return "", reply.Err
 		}
 		if reply.Value == int64(1) {
-			return s.getOrSetFirstFormatMarker(ctx, firstFormatFound)
+			return d.getOrSetMarker(ctx, firstFormatFound)
 		}
 	}
 
-	s.firstFormatSearch.cursor = l.cursor
+	d.cursor = l.cursor
 	if l.cursor.Done < len(masters) {
 		return "", nil
 	}
-	return s.getOrSetFirstFormatMarker(ctx, firstFormatAbsent)
+	return d.getOrSetMarker(ctx, firstFormatAbsent)
 }
 
-// getOrSetFirstFormatMarker returns the marker's value, after storing newValue if one is given.
-func (s *Store) getOrSetFirstFormatMarker(ctx context.Context, newValue ...string) (string, error) {
-	reply := s.client.Do(ctx, firstFormatMarkerScript.evalCommand(s.prefix+firstFormatMarkerKey, newValue))[0]
+// getOrSetMarker returns the marker's value, after storing newValue if one is given.
+func (d *firstFormatDetector) getOrSetMarker(ctx context.Context, newValue ...string) (string, error) {
+	reply := d.store.client.Do(ctx, firstFormatMarkerScript.evalCommand(d.store.prefix+firstFormatMarkerKey, newValue))[0]
 	return asString(reply.Value), reply.Err
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -78,7 +79,7 @@ func TestValueOfAnotherProgramIsNoProofOfTheFirstFormat(t *testing.T) {
 	do(t, b.client, "HSET", b.physical(key("hash")), "field", "value")
 
 	for _, id := range []string{"string", "hash"} {
-		first, err := b.IsFirstFormat(t.Context(), driver.Record{Key: key(id), State: driver.StateReleased})
+		first, err := traits.Of(b).FirstFormat.Recognizes(t.Context(), driver.Record{Key: key(id), State: driver.StateReleased})
 		testenv.Must(t, err)
 		if first {
 			t.Errorf("a %s was taken for a record of the first format", id)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -129,8 +130,8 @@ func TestMissingPermissionCausesNoWrongResult(t *testing.T) {
 		}
 		return nil
 	}
-	if _, err := h.IsFirstFormat(t.Context(), driver.Record{Key: h.params.Key, State: driver.StateReleased}); err == nil {
-		t.Error("IsFirstFormat returned no error for a record that it can't read")
+	if _, err := traits.Of(h).FirstFormat.Recognizes(t.Context(), driver.Record{Key: h.params.Key, State: driver.StateReleased}); err == nil {
+		t.Error("Recognizes returned no error for a record that it can't read")
 	}
 }
 

@@ -49,8 +49,10 @@ func TestOrderOfColumnsShowsThatATableHadTheFirstFormat(t *testing.T) {
 	}{{nil, false}, {[]string{"owner", "outcome"}, false}, {[]string{"outcome"}, true}, {[]string{"outcome", "owner"}, true}} {
 		s := new(Store)
 		s.migrator.setHadFirstFormat(c.columns)
-		if got := s.MayHaveFirstFormat(t.Context()); got != c.want {
+		if got := firstFormatOf(s).MayHaveRecords(t.Context()); got != c.want {
 			t.Errorf("%q: got %t, want %t", c.columns, got, c.want)
 		}
 	}
 }
+
+func firstFormatOf(s *Store) firstFormatDetector { return firstFormatDetector{migrator: &s.migrator} }

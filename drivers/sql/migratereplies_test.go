@@ -120,8 +120,8 @@ func TestMigrationLearnsTheFormatOnceAndForAll(t *testing.T) {
 	store := schemaReplies{}.server(t, SQLite).store
 	testenv.Must(t, store.Migrate(t.Context()))
 	testenv.Must(t, store.DB().Close())
-	may := store.MayHaveFirstFormat(t.Context())
-	if is, err := store.IsFirstFormat(t.Context(), driver.Record{}); may || is || err != nil {
+	may := firstFormatOf(store).MayHaveRecords(t.Context())
+	if is, err := firstFormatOf(store).Recognizes(t.Context(), driver.Record{}); may || is || err != nil {
 		t.Errorf("got %t, %t, and %v, want no first format", may, is, err)
 	}
 }
@@ -132,7 +132,7 @@ func TestFormatStaysUnknownIfTheColumnsCannotBeRead(t *testing.T) {
 	closed := schemaReplies{}.server(t, SQLite).store
 	testenv.Must(t, closed.DB().Close())
 	for _, store := range []*Store{unreadable, closed} {
-		if _, err := store.IsFirstFormat(t.Context(), driver.Record{}); err == nil || !store.MayHaveFirstFormat(t.Context()) {
+		if _, err := firstFormatOf(store).Recognizes(t.Context(), driver.Record{}); err == nil || !firstFormatOf(store).MayHaveRecords(t.Context()) {
 			t.Errorf("got %v, want an error that rules nothing out", err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/driverkit/firstformat"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
@@ -32,10 +32,10 @@ func TestNewStoreDoesNotLookForTheFirstFormat(t *testing.T) {
 			idem.On(stores.Operation(t, "payments", first, idem.AtLeastOnce)), withoutOwner))
 
 		const enoughForASharedRedis = 10_000
-		for i := 0; i < enoughForASharedRedis && first.(firstformat.Store).MayHaveFirstFormat(t.Context()); {
+		for i := 0; i < enoughForASharedRedis && traits.Of(first).FirstFormat.MayHaveRecords(t.Context()); {
 			i++
 		}
-		if second, _ := driver.As[firstformat.Store](place.Open(t).Driver); second.MayHaveFirstFormat(t.Context()) {
+		if traits.Of(place.Open(t).Driver).FirstFormat.MayHaveRecords(t.Context()) {
 			t.Error("a later process looks for the first format, want it to know that there is none")
 		}
 	})
@@ -63,6 +63,53 @@ func TestWrappedFunctionUsesOnlyRecordsOfTheFirstFormat(t *testing.T) {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, row.want)
 		}
 	}
+}
+
+type storeWithFirstFormat struct{ driver.Driver }
+
+func (s storeWithFirstFormat) Unwrap() driver.Driver                 { return s.Driver }
+func (storeWithFirstFormat) MayHaveFirstFormat(context.Context) bool { return true }
+
+type judgeOfFirstFormat struct{ driver.Driver }
+
+func (j judgeOfFirstFormat) Unwrap() driver.Driver { return j.Driver }
+func (judgeOfFirstFormat) IsFirstFormat(context.Context, driver.Record) (bool, error) {
+	return true, nil
+}
+
+func TestDriverWithItsOwnFirstFormatMethodsCannotHideItsRecords(t *testing.T) {
+	t.Parallel()
+	for name, store := range map[string]driver.Driver{
+		"MayHaveFirstFormat": storeWithFirstFormat{stores.Memory(t)},
+		"IsFirstFormat":      judgeOfFirstFormat{stores.Memory(t)},
+		"behind a wrapper":   unwrappableStore{storeWithFirstFormat{stores.Memory(t)}},
+	} {
+		_, err := idem.New("payments", store, idem.AtLeastOnce)
+		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "pass WithFirstFormat(true)") {
+			t.Errorf("%s: got %v, want ErrConfig that says to pass WithFirstFormat(true)", name, err)
+		}
+
+		op := stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithFirstFormat(true))
+		_, err = idem.Execute(t.Context(), "k", func(context.Context) (string, error) { return "earlier", nil }, idem.On(op), withoutOwner)
+		testenv.Must(t, err)
+		charge, err := idem.Wrap(op, "charge", idem.KeyOf(func(key string) string { return key }),
+			func(context.Context, string) (string, error) { return "again", nil })
+		testenv.Must(t, err)
+		if got, err := charge(t.Context(), "k"); got != "earlier" {
+			t.Errorf("%s: after following the advice, got %q, %v, want the earlier result", name, got, err)
+		}
+	}
+}
+
+func TestWrappersKeepTheStoresDetectionOfTheFirstFormat(t *testing.T) {
+	t.Parallel()
+	allstores.Each(t, allstores.Durable, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		store := allstores.NewPlace(t, name).Open(t).Driver
+		if got := traits.Of(unwrappableStore{store}).FirstFormat; got == nil {
+			t.Error("got no detector through a wrapper with Unwrap, want the store's")
+		}
+	})
 }
 
 // prefixedInput had no prefix in its first-format key, like a Watermill message, whose key now

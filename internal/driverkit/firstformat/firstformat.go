@@ -1,9 +1,8 @@
 // Package firstformat lets stores tell package idem about records in the first format, which used
 // different scopes for the keys of wrapped functions and HTTP routes. See idem.WithFirstFormat.
 //
-// The SQL and Redis drivers implement [Store] and [Judge], and package former asks them. The
-// interfaces aren't in package driver, because no other driver in this repository has records in
-// that format.
+// The SQL and Redis drivers put a [Detector] in their traits, and package former asks it. No other
+// driver in this repository has records in that format.
 package firstformat
 
 import (
@@ -12,18 +11,14 @@ import (
 	"github.com/idem-go/idem/driver"
 )
 
-// Store is a driver that knows whether it was used with the first format.
-type Store interface {
-	// MayHaveFirstFormat returns false if the store definitely has no records in the first format.
-	// Once it knows the result, it sends no more requests.
-	MayHaveFirstFormat(ctx context.Context) bool
-}
-
-// Judge is a [Store] that can determine an individual record's format.
-type Judge interface {
-	// IsFirstFormat reports whether a record without an owner is in the first format. It returns an
+// Detector knows whether a store was used with the first format. It's safe for concurrent use.
+type Detector interface {
+	// MayHaveRecords returns false if the store definitely has no records in the first format. Once
+	// it knows the result, it sends no more requests.
+	MayHaveRecords(ctx context.Context) bool
+	// Recognizes reports whether a record without an owner is in the first format. It returns an
 	// error if it can't tell.
-	IsFirstFormat(ctx context.Context, r driver.Record) (bool, error)
+	Recognizes(ctx context.Context, r driver.Record) (bool, error)
 }
 
 // TypeNames returns the names under which the first format stored results of the named type.

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/driverkit/firstformat"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/format/owner"
@@ -16,6 +16,21 @@ import (
 // function's name.
 var ErrAmbiguousRecord = errors.New("the key's record may belong to another call, " +
 	"because idem's first storage format omits the outermost scope; check the record with Inspect, and pass the result to IfUnchanged")
+
+// CheckDriver refuses a driver that reports first-format records through methods of its own, unless
+// the program declared whether there are any. Such a driver compiles although nothing calls those
+// methods, so its records would be missed and their requests would run again.
+func (o *Options) CheckDriver(d driver.Driver) error {
+	_, reportsStore := driver.As[interface{ MayHaveFirstFormat(context.Context) bool }](d)
+	_, reportsRecord := driver.As[interface {
+		IsFirstFormat(context.Context, driver.Record) (bool, error)
+	}](d)
+	if o.ReadFirstFormat == nil && (reportsStore || reportsRecord) {
+		return errors.New("idem no longer calls the driver's MayHaveFirstFormat or IsFirstFormat method; pass WithFirstFormat(true), " +
+			"or false if idem's first release never used the store (if you're wrong, old requests run again)")
+	}
+	return nil
+}
 
 // AsFirstFormatInput returns a wrapped function's input if it had a different key in the first
 // format, and nil otherwise.
@@ -90,8 +105,8 @@ func (r *Request) mayHaveFirstFormatRecords(ctx context.Context) bool {
 	if r.Options.ReadFirstFormat != nil {
 		return *r.Options.ReadFirstFormat
 	}
-	store, ok := driver.As[firstformat.Store](r.Operation.Driver)
-	return ok && store.MayHaveFirstFormat(ctx)
+	detector := traits.Of(r.Operation.Driver).FirstFormat
+	return detector != nil && detector.MayHaveRecords(ctx)
 }
 
 // findFirstFormatRecord looks for a first-format record at each of the addresses. A record under
@@ -126,13 +141,13 @@ func (r *Request) findFirstFormatRecord(ctx context.Context, addresses []identit
 // isFirstFormat reports whether a record without an owner was written in the first format. If it
 // can't be sure, it returns an error.
 func (r *Request) isFirstFormat(ctx context.Context, record *driver.Record) (bool, error) {
-	store, asks := driver.As[firstformat.Judge](r.Operation.Driver)
+	detector := traits.Of(r.Operation.Driver).FirstFormat
 	// Trust the record if the store can't check it, or if the program declared with WithFirstFormat
 	// that the store was used with the first format.
-	if !asks || r.Options.ReadFirstFormat != nil {
+	if detector == nil || r.Options.ReadFirstFormat != nil {
 		return true, nil
 	}
-	first, err := engine.Once(ctx, store.IsFirstFormat, *record)
+	first, err := engine.Once(ctx, detector.Recognizes, *record)
 	if err != nil {
 		problem := engine.StoreProblem(ctx, err)
 		problem.Detail = "cannot check for a first-format record (if this persists, use WithFirstFormat to specify whether the store has any; " +

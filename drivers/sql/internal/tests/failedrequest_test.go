@@ -15,6 +15,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -251,8 +252,8 @@ func TestMigrationSucceedsOnlyIfItsTableIsReadyAndCanBeRepeated(t *testing.T) {
 				testenv.Must(t, store.Migrate(t.Context()))
 			}
 			b.mustClaim(claimOf(newID()), driver.DecisionClaimed)
-			if first, err := store.IsFirstFormat(t.Context(), driver.Record{}); err != nil || first != (name == "the first format") {
-				t.Errorf("%s: after request %d failed, IsFirstFormat returned %t and %v", name, n, first, err)
+			if first, err := traits.Of(store).FirstFormat.Recognizes(t.Context(), driver.Record{}); err != nil || first != (name == "the first format") {
+				t.Errorf("%s: after request %d failed, Recognizes returned %t and %v", name, n, first, err)
 			}
 		}
 	}
@@ -273,10 +274,10 @@ func TestFormatThatCouldNotBeDetectedIsLookedUpAgain(t *testing.T) {
 	}
 
 	fault.arm(1)
-	if _, err := store.IsFirstFormat(t.Context(), driver.Record{}); !errors.Is(err, errRequestFailed) || !store.MayHaveFirstFormat(t.Context()) {
+	if _, err := traits.Of(store).FirstFormat.Recognizes(t.Context(), driver.Record{}); !errors.Is(err, errRequestFailed) || !traits.Of(store).FirstFormat.MayHaveRecords(t.Context()) {
 		t.Errorf("got %v, want the request's error and an unknown format", err)
 	}
-	if first, err := store.IsFirstFormat(t.Context(), driver.Record{}); err != nil || first || store.MayHaveFirstFormat(t.Context()) {
+	if first, err := traits.Of(store).FirstFormat.Recognizes(t.Context(), driver.Record{}); err != nil || first || traits.Of(store).FirstFormat.MayHaveRecords(t.Context()) {
 		t.Errorf("got %t and %v, want the current format", first, err)
 	}
 }
