@@ -32,12 +32,12 @@ type storedError struct {
 	Flags    uint64 `json:"flags,omitempty"`
 }
 
-// encodeRouterErrors converts the handlers' errors to their stored form. lossless reports whether a
+// encodeErrors converts the handlers' errors to their stored form. lossless reports whether a
 // replay can restore all of them well enough that the application can't tell the difference.
-func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) {
+func (a adapter) encodeErrors(op *idem.Operation) (stored []storedError, lossless bool) {
 	lossless = true
-	for _, e := range x.adapterLink.End.Errors {
-		s, ok := x.encodeRouterError(e.Err)
+	for _, e := range a.link.End.Errors {
+		s, ok := a.encodeError(op, e.Err)
 		s.Flags = e.Flags
 		stored = append(stored, s)
 		lossless = lossless && ok && !e.Partial
@@ -45,15 +45,15 @@ func (x *handlerRun) encodeRouterErrors() (stored []storedError, lossless bool) 
 	return stored, lossless
 }
 
-func (x *handlerRun) encodeRouterError(err error) (stored storedError, lossless bool) {
-	own := x.adapterLink.Errors
-	failure, named := core.Of(x.op).EncodeFailure(err)
+func (a adapter) encodeError(op *idem.Operation, err error) (stored storedError, lossless bool) {
+	own := a.link.Errors
+	failure, named := core.Of(op).EncodeFailure(err)
 	if own == nil {
 		return storedError{Failure: failure}, named
 	}
 
 	status := own.Status(err)
-	if named && own.Status(decodeFailure(x.op, failure)) == status {
+	if named && own.Status(decodeFailure(op, failure)) == status {
 		return storedError{Failure: failure}, true
 	}
 	if slices.Contains(own.Sentinels(), err) {
@@ -106,45 +106,39 @@ func (s routerState) encode() []byte {
 	return encoded
 }
 
-// checkRouterCanReplay returns an error if the router can't replay a duplicate's response after
-// this run was rolled back. gin and Fiber keep what their chain did, so a stored error could be
-// sent as a 200, or this run's error in place of a success.
-func (x *handlerRun) checkRouterCanReplay(res Response) error {
-	if x.adapterLink == nil || !x.rerunForbidden {
+func (a adapter) withdrawResponse(x *handlerRun, stored Response) error {
+	a.markAnswered()
+	if !x.rerunForbidden {
 		return nil
 	}
+	// gin and Fiber keep what their chain did in the run that was rolled back, so a stored error could
+	// be sent as a 200, or that run's error in place of a success.
 	var state routerState
-	_ = json.Unmarshal(res.Router, &state) // most responses have none
-	if len(state.Errors) > 0 || x.adapterLink.CollectsErrors && x.adapterLink.End.Err() != nil {
+	_ = json.Unmarshal(stored.Router, &state) // most responses have none
+	if len(state.Errors) > 0 || a.link.CollectsErrors && a.link.End.Err() != nil {
 		return errCannotRerunHandler
 	}
 	return nil
 }
 
-// passReplayToAdapter gives the adapter the first request's stored status and errors. It returns
-// true if the router will write the response from them, in which case the caller must not.
-func (m *middleware) passReplayToAdapter(r *http.Request, res Response) (unwritten bool) {
-	link := chain.From(r.Context())
-	if link == nil {
-		return false
-	}
+func (a adapter) replay(op *idem.Operation, res Response) (responds bool) {
 	// Clear anything left by a run that was rolled back.
-	link.End = chain.End{}
+	a.link.End = chain.End{}
 	var state routerState
 	if len(res.Router) == 0 || json.Unmarshal(res.Router, &state) != nil {
 		return false
 	}
 
-	link.End.Status = state.Status
+	a.link.End.Status = state.Status
 	for _, stored := range state.Errors {
-		link.End.Errors = append(link.End.Errors, chain.Error{Err: stored.toError(m.op, link.Errors), Flags: stored.Flags})
+		a.link.End.Errors = append(a.link.End.Errors, chain.Error{Err: stored.toError(op, a.link.Errors), Flags: stored.Flags})
 	}
-	link.Answered = state.Rendered
+	a.link.Answered = state.Rendered
 	// If WithRedact added a body, or changed the status of a response without errors, send its
 	// version instead of having the router respond.
 	edited := len(res.Body) > 0 || len(state.Errors) == 0 && res.Status != cmp.Or(state.Status, http.StatusOK)
 	if edited {
-		link.End.Status = 0
+		a.link.End.Status = 0
 	}
 	return state.Unwritten && !edited
 }
