@@ -36,7 +36,7 @@ type (
 	}
 )
 
-// registerReplacing follows docs/how-to/protect-a-function.md#what-a-duplicate-receives: its decoder overwrites the whole value with
+// registerReplacing follows docs/reference/stored-types.md#other-types: its decoder overwrites the whole value with
 // the one that read returns.
 func registerReplacing[T any](write func(*msgpack.Encoder, T) error, read func(*msgpack.Decoder) (T, error)) {
 	var zero T

@@ -18,12 +18,12 @@ func TestScriptOfTheErasureGuideFindsAllKeysOfAPerson(t *testing.T) {
 	t.Parallel()
 	testenv.NeedProgram(t, "sh")
 	testenv.NeedProgram(t, "jq")
-	guide, err := os.ReadFile("../../docs/how-to/operate.md")
+	guide, err := os.ReadFile("../../docs/how-to/erase-personal-data.md")
 	testenv.Must(t, err)
 	_, rest, found := strings.Cut(string(guide), "```sh\n")
 	script, _, _ := strings.Cut(rest, "```")
 	if !found {
-		t.Fatal("docs/how-to/operate.md contains no script")
+		t.Fatal("docs/how-to/erase-personal-data.md contains no script")
 	}
 
 	address := newFile(t)

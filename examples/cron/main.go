@@ -1,5 +1,5 @@
 // Command cron bills each customer once a month, however many replicas run it. It reads a
-// PostgreSQL connection string from DATABASE_URL. See docs/how-to/protect-a-function.md.
+// PostgreSQL connection string from DATABASE_URL. See docs/how-to/bill-subscriptions.md.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Command lambda is an AWS Lambda function that tops up an account: it charges the customer,
-// credits the balance, and sends a receipt. docs/how-to/consume-a-queue.md explains Lambda's
+// credits the balance, and sends a receipt. docs/how-to/run-on-aws-lambda.md explains Lambda's
 // settings.
 //
 // Build it for the provided.al2023 runtime, and create one function for each trigger:

@@ -1,4 +1,4 @@
-// Command webhooks is the receiver of docs/how-to/serve-http.md. It needs PostgreSQL, and the
+// Command webhooks is the receiver of docs/how-to/receive-webhooks.md. It needs PostgreSQL, and the
 // secret of the sender:
 //
 //	DATABASE_URL=postgres://localhost/shop WEBHOOK_SECRET=secret go run .

@@ -3,39 +3,132 @@ package listings_test
 import (
 	"context"
 	"errors"
+	"maps"
 	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/riverqueue/river/rivertype"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/forgetful"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/idemriver"
 )
 
 type Renewal struct{ Month, Customer string }
 
-func startBilling(t *testing.T, store driver.Driver, renew func(context.Context, Renewal) error) (*idem.Operation, func(context.Context, []Renewal) error) {
-	t.Helper()
-	billing, err := idem.New("billing", store, idem.AtLeastOnce,
-		idem.WithConcurrentJobs(10), idem.WithRetention(62*24*time.Hour)) // longer than anyone enqueues a month's renewals
-	testenv.Must(t, err)
-	key := idem.KeyOf(func(r Renewal) string { return idem.JoinKey(r.Month, r.Customer) })
-	renewAll, err := idem.LaterBatch(billing, "renew", key, renew)
-	testenv.Must(t, err)
-	return billing, renewAll
+var annsRenewal = Renewal{Month: "2027-01", Customer: "ann"}
+
+// payFunc gives a function the method that bill-subscriptions.md uses.
+type payFunc func(key string, cents int64) (string, error)
+
+func (f payFunc) Pay(_ context.Context, key string, cents int64) (string, error) {
+	return f(key, cents)
 }
 
-// See "Run many jobs" in use-steps-and-jobs.md.
+// biller has the guide's function, and the payment that it saved for each customer.
+type biller struct {
+	renew func(context.Context, Renewal) (bool, error)
+
+	mu       sync.Mutex
+	price    int64
+	invoices map[string]string
+}
+
+// newBiller returns a biller whose price rises each time that it's read.
+func newBiller(provider payFunc) *biller {
+	b := &biller{invoices: map[string]string{}}
+	amountDue := func(context.Context, Renewal) (int64, error) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.price++
+		return b.price, nil
+	}
+	saveInvoice := func(_ context.Context, r Renewal, payment string, _ bool) error {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.invoices[r.Customer] = payment
+		return nil
+	}
+
+	renew := func(ctx context.Context, r Renewal) (paid bool, err error) {
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+		defer cancel()
+
+		cents, err := idem.Step(ctx, "price", func(ctx context.Context) (int64, error) {
+			return amountDue(ctx, r)
+		})
+		if err != nil || cents == 0 {
+			return false, err
+		}
+		payment, err := idem.Step(ctx, "charge", func(ctx context.Context) (string, error) {
+			attempt, _ := idem.FromContext(ctx)
+			return provider.Pay(ctx, attempt.StepKey("provider"), cents)
+		})
+		if err != nil && !errors.Is(err, ErrDeclined) {
+			return false, err
+		}
+		paid = err == nil
+		return idem.Step(ctx, "save", func(ctx context.Context) (bool, error) {
+			return paid, saveInvoice(ctx, r, payment, paid)
+		})
+	}
+	b.renew = renew
+	return b
+}
+
+// runHour starts a new process, which enqueues the renewals and retries whatever is due.
+func (b *biller) runHour(t *testing.T, store driver.Driver, due ...Renewal) *idem.Operation {
+	t.Helper()
+	renew := b.renew
+	billing, err := idem.New("billing", store, idem.AtLeastOnce,
+		idem.WithRetention(idem.RetainForever),
+		idem.WithRerunWindow(23*time.Hour),
+		idem.ReplayableSentinel("declined", ErrDeclined))
+	testenv.Must(t, err)
+	key := idem.KeyOf(func(r Renewal) string { return idem.JoinKey(r.Month, r.Customer) })
+	renewOnce, err := idem.Wrap(billing, "renew", key, renew, idem.UntilDone(), idem.WithInputFingerprint())
+	testenv.Must(t, err)
+
+	renewals, err := idem.New("renewals", store, idem.AtLeastOnce,
+		idem.WithConcurrentJobs(10))
+	testenv.Must(t, err)
+	renewAll, err := idem.LaterBatch(renewals, "start", key, func(ctx context.Context, r Renewal) error {
+		_, err := renewOnce(ctx, r)
+		return err
+	}, idem.WithUniqueKeys())
+	testenv.Must(t, err)
+
+	ctx := t.Context()
+	testenv.Must(t, errors.Join(renewAll(ctx, due), renewals.Drain(ctx), renewals.ResumeOnce(ctx), billing.ResumeOnce(ctx)))
+	time.Sleep(time.Hour)
+	return billing
+}
+
+func (b *biller) wantInvoices(t *testing.T, want map[string]string) {
+	t.Helper()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !maps.Equal(b.invoices, want) {
+		t.Errorf("got the invoices %v, want %v", b.invoices, want)
+	}
+}
+
 func TestBillingRunRenewsEachCustomerOnceWithinTheProvidersLimit(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "use-steps-and-jobs.md", "billing_test.go", "idem.LaterBatch(")
+	wantListings(t, "bill-subscriptions.md", "billing_test.go", "func renew(", "idem.Wrap(", "idem.LaterBatch(")
 	synctest.Test(t, func(t *testing.T) {
+		const declinedPrice, customers = 7, 30
 		var mu sync.Mutex
-		var running, most, renewed int
-		renew := func(ctx context.Context, r Renewal) error {
+		var running, most int
+		amounts, provider := map[string]int64{}, new(forgetful.Provider)
+		b := newBiller(func(key string, cents int64) (string, error) {
 			mu.Lock()
 			running++
 			most = max(most, running)
@@ -45,28 +138,80 @@ func TestBillingRunRenewsEachCustomerOnceWithinTheProvidersLimit(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			running--
-			switch attempt, _ := idem.FromContext(ctx); {
-			case r.Customer == "0":
-				return idem.Permanent(errors.New("declined"))
-			case r.Customer == "1" && attempt.Number() == 1:
-				return context.DeadlineExceeded
+			if earlier, retried := amounts[key]; retried && earlier != cents {
+				t.Errorf("a retry sent %d cents, after %d", cents, earlier)
 			}
-			renewed++
-			return nil
-		}
+			amounts[key] = cents
+			if cents == declinedPrice {
+				return "", ErrDeclined
+			}
+			return provider.Charge(key)
+		})
 
 		store := stores.Memory(t)
 		var renewals []Renewal
-		for i := range 30 {
+		for i := range customers {
 			renewals = append(renewals, Renewal{Month: "2027-01", Customer: strconv.Itoa(i)})
 		}
-		for range 3 { // a new process enqueues the month's renewals again and again
-			billing, renewAll := startBilling(t, store, renew)
-			testenv.Must(t, errors.Join(renewAll(t.Context(), renewals), billing.Drain(t.Context())))
-			time.Sleep(15 * 24 * time.Hour)
+		for _, pause := range []time.Duration{0, 0, 15 * 24 * time.Hour, 15 * 24 * time.Hour} {
+			time.Sleep(pause)
+			b.runHour(t, store, renewals...)
 		}
-		if most != 10 || renewed != 29 {
-			t.Errorf("got %d renewals, up to %d at once; want 29 and 10", renewed, most)
+		provider.WantCharges(t, customers-1)
+		if most != 10 || len(b.invoices) != customers {
+			t.Errorf("got %d invoices, and up to %d charges at once; want %d and 10", len(b.invoices), most, customers)
+		}
+	})
+}
+
+func TestRenewalThatOutlastsItsWindowBlocksNoOtherAndContinuesOnceItsStepIsSettled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, store, isDown := t.Context(), stores.Memory(t), true
+		b := newBiller(func(string, int64) (string, error) {
+			if isDown {
+				return "", forgetful.ErrTimeout
+			}
+			return "new payment", nil
+		})
+		for range 3 * 24 {
+			b.runHour(t, store, annsRenewal)
+		}
+
+		isDown = false
+		billing := b.runHour(t, store, annsRenewal, Renewal{Month: "2027-01", Customer: "bob"})
+		b.wantInvoices(t, map[string]string{"bob": "new payment"})
+
+		key, scope := idem.JoinKey(annsRenewal.Month, annsRenewal.Customer), idem.WithScope("renew")
+		testenv.Must(t, billing.Resolve(ctx, key, idem.Succeeded("found payment"), scope, idem.AtStep("charge")))
+		testenv.Must(t, billing.Resolve(ctx, key, idem.NotRun(), scope))
+		b.runHour(t, store, annsRenewal)
+		b.wantInvoices(t, map[string]string{"ann": "found payment", "bob": "new payment"})
+	})
+}
+
+func TestRiverJobThatSucceededDoesNotRunAgainButJobsWithoutAKeyDo(t *testing.T) {
+	t.Parallel()
+	wantListings(t, "bill-subscriptions.md", "billing_test.go", "idemriver.Middleware(")
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		reminders, err := idem.New("reminders", store, idem.AtLeastOnce,
+			idem.WithRetention(7*24*time.Hour))
+		testenv.Must(t, err)
+		once, err := idemriver.Middleware(reminders, idemriver.Arg("key"),
+			idemqueue.WithOptionalKey())
+		testenv.Must(t, err)
+
+		for arguments, want := range map[string]int{`{"key":"2027-01/ann"}`: 1, `{}`: 2} {
+			runs := 0
+			for range 2 {
+				job := &rivertype.JobRow{Kind: "remind", EncodedArgs: []byte(arguments)}
+				testenv.Must(t, once.Work(t.Context(), job, func(context.Context) error { runs++; return nil }))
+				time.Sleep(forgetful.LateRetry)
+			}
+			if runs != want {
+				t.Errorf("the job with %s ran %d times, want %d", arguments, runs, want)
+			}
 		}
 	})
 }

@@ -17,60 +17,55 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// executeAsInFunctionGuide makes the guide's first call, and returns its operation too.
-func executeAsInFunctionGuide(t *testing.T, store driver.Driver, charge func(context.Context) (string, error)) (*idem.Operation, string, error) {
+type Refund struct {
+	Customer, ID, Order string
+	Cents               int
+}
+
+var annsRefund = Refund{Customer: "ann", ID: "refund-1", Order: "order-7", Cents: 500}
+
+// operationOfFunctionGuide returns the operation that the guide creates for its listings.
+func operationOfFunctionGuide(t *testing.T, store driver.Driver) *idem.Operation {
 	t.Helper()
-	ctx, order := t.Context(), Order{Customer: "ann", ID: "order-7", Cents: 500}
-	const timeout = 20 * time.Second
-	payments, err := idem.New("payments", store, idem.AtLeastOnce,
+	refunds, err := idem.New("refunds", store, idem.AtLeastOnce,
 		idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour))
 	testenv.Must(t, err)
-	err = payments.Verify(ctx)
-	testenv.Must(t, err)
-
-	receipt, err := idem.Execute(ctx, "charge-"+order.ID, charge, idem.On(payments),
-		idem.WithScope(order.Customer),
-		idem.WithFingerprint(order, "Customer", "Cents"),
-		idem.WithWait(timeout),
-		idem.WithoutCancel()) // a closed tab doesn't interrupt the charge
-	return payments, receipt, err
+	return refunds
 }
 
-// paymentsAsInFunctionGuide returns the operation that the guide's later listings take from
-// examples/charge.
-func paymentsAsInFunctionGuide(t *testing.T, store driver.Driver) *idem.Operation {
-	t.Helper()
-	payments, _, err := executeAsInFunctionGuide(t, store, func(context.Context) (string, error) { return "another charge", nil })
-	testenv.Must(t, err)
-	return payments
-}
-
-func TestFunctionGuidesCallDoesNotChargeALateRetry(t *testing.T) {
+func TestFunctionGuidesCallDoesNotPayALateRetry(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "protect-a-function.md", "function_test.go", `"charge-"+order.ID`)
+	wantListings(t, "protect-a-function.md", "function_test.go", `idem.New("refunds"`, "idem.WithScope(refund.Customer)")
 	synctest.Test(t, func(t *testing.T) {
-		store, provider := stores.Memory(t), new(forgetful.Provider)
-		wantLateCallRefused(t, provider, func() error {
-			_, _, err := executeAsInFunctionGuide(t, store, chargeWithStepKey(provider))
-			return err
+		ctx, store, bank, refund := t.Context(), stores.Memory(t), new(forgetful.Provider), annsRefund
+		provider := func(_ context.Context, key string, _ int) (string, error) { return bank.Charge(key) }
+
+		wantLateCallRefused(t, bank, func() error {
+			refunds := operationOfFunctionGuide(t, store)
+			receipt, err := idem.Execute(ctx, refund.ID, func(ctx context.Context) (string, error) {
+				attempt, _ := idem.FromContext(ctx)
+				return provider(ctx, attempt.StepKey("refund"), refund.Cents)
+			}, idem.On(refunds),
+				idem.WithScope(refund.Customer),
+				idem.WithFingerprint(refund, "Order", "Cents"))
+			return testenv.ErrorOf(receipt, err)
 		})
 	})
 }
 
-func TestFunctionGuidesWrappedFunctionDoesNotChargeALateRetry(t *testing.T) {
+func TestFunctionGuidesWrappedFunctionDoesNotPayALateRetry(t *testing.T) {
 	t.Parallel()
 	wantListings(t, "protect-a-function.md", "function_test.go", "idem.Wrap(")
 	synctest.Test(t, func(t *testing.T) {
-		ctx, store, provider := t.Context(), stores.Memory(t), new(forgetful.Provider)
-		order := Order{Customer: "ann", ID: "order-8", Cents: 500}
-		chargeOrder := func(ctx context.Context, _ Order) (string, error) { return chargeWithStepKey(provider)(ctx) }
+		ctx, store, provider, refund := t.Context(), stores.Memory(t), new(forgetful.Provider), annsRefund
+		sendRefund := func(ctx context.Context, _ Refund) (string, error) { return chargeWithStepKey(provider)(ctx) }
 
 		wantLateCallRefused(t, provider, func() error {
-			payments := paymentsAsInFunctionGuide(t, store)
-			key := idem.KeyOf(func(o Order) string { return idem.JoinKey(o.Customer, o.ID) })
-			chargeOnce, err := idem.Wrap(payments, "charge", key, chargeOrder, idem.WithInputFingerprint("Customer", "Cents"))
+			refunds := operationOfFunctionGuide(t, store)
+			key := idem.KeyOf(func(r Refund) string { return idem.JoinKey(r.Customer, r.ID) })
+			refundOnce, err := idem.Wrap(refunds, "refund", key, sendRefund, idem.WithInputFingerprint("Order", "Cents"))
 			testenv.Must(t, err)
-			receipt, err := chargeOnce(ctx, order)
+			receipt, err := refundOnce(ctx, refund)
 			return testenv.ErrorOf(receipt, err)
 		})
 	})
@@ -88,7 +83,7 @@ func TestSecondPartialRefundPaysOnlyUnderItsOwnKey(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				payments, provider := paymentsAsInFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
+				payments, provider := operationOfFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
 				refund := func(key string) error {
 					return testenv.ErrorOf(idem.Execute(t.Context(), key, chargeWithStepKey(provider), idem.On(payments), idem.WithFingerprint(100)))
 				}
@@ -109,7 +104,7 @@ func TestFunctionGuidesVoucherIsNotPaidOutAgainByALateRetry(t *testing.T) {
 	t.Parallel()
 	wantListings(t, "protect-a-function.md", "function_test.go", "voucher")
 	synctest.Test(t, func(t *testing.T) {
-		ctx, payments, provider := t.Context(), paymentsAsInFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
+		ctx, payments, provider := t.Context(), operationOfFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
 		customer, voucher, redeem := "ann", "voucher-7", chargeWithStepKey(provider)
 
 		wantLateCallRefused(t, provider, func() error {
@@ -124,7 +119,7 @@ func TestFunctionGuidesVoucherIsNotPaidOutAgainByALateRetry(t *testing.T) {
 
 func TestFunctionGuidesCronJobDoesNotChargeAgainAfterAnOutage(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "protect-a-function.md", "function_test.go", `idem.New("invoices"`)
+	wantListings(t, "bill-subscriptions.md", "function_test.go", `idem.New("invoices"`)
 	synctest.Test(t, func(t *testing.T) {
 		ctx, store, provider := t.Context(), stores.Memory(t), new(forgetful.Provider)
 		zone, customers := time.UTC, []string{"ann"}
@@ -160,7 +155,7 @@ func TestNestedChargeGivesAnEnlistedHandlerARerunWindow(t *testing.T) {
 		requests := stores.Operation(t, "requests", account.store, idem.AtLeastOnce, idem.WithOwnTransaction(), retention)
 		protect, err := idemhttp.New(requests, idemhttp.WithPrincipal(customerOf))
 		testenv.Must(t, err)
-		orders, orderNumber, charge := paymentsAsInFunctionGuide(t, account.store), "1001", chargeWithStepKey(provider)
+		orders, orderNumber, charge := operationOfFunctionGuide(t, account.store), "1001", chargeWithStepKey(provider)
 		topUp := protect(idemhttp.HandlerFunc(func(w http.ResponseWriter, r *http.Request) error {
 			ctx := r.Context()
 			receipt, err := idem.Execute(ctx, orderNumber, charge, idem.On(orders), idem.WithOuterScope())

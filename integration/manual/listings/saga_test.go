@@ -77,9 +77,8 @@ func startSaga(ctx context.Context, t *testing.T, store driver.Driver, provider 
 
 	key := idem.KeyOf(func(p Payout) string { return idem.JoinKey(p.Customer, p.Key) })
 	payOutOnce, err := idem.Wrap(payouts, "pay out", key, payOut,
-		idem.Resumable(),            // Resume may finish the call without its client
-		idem.WithInputFingerprint(), // the same key with a different amount returns ErrMismatch
-		idem.WithoutCancel())        // steps keep running if the client disconnects
+		idem.UntilDone(),            // Resume finishes the call, even if its client never retries
+		idem.WithInputFingerprint()) // the same key with a different amount returns ErrMismatch
 	testenv.Must(t, err)
 	go func() {
 		if err := payouts.Resume(ctx); err != nil {
@@ -100,15 +99,17 @@ func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 		stopped, stop := context.WithCancel(t.Context())
 		stop()
 
-		wantLateCallRefused(t, provider.Provider, func() error {
+		for _, want := range []error{idem.ErrPending, idem.ErrOutcomeUnknown} {
 			payOutOnce := startSaga(stopped, t, account.store, provider)
-			return testenv.ErrorOf(payOutOnce(t.Context(), annsPayout))
-		})
+			wantError(t, testenv.ErrorOf(payOutOnce(t.Context(), annsPayout)), want)
+			time.Sleep(forgetful.LateRetry)
+		}
+		provider.WantCharges(t, 1)
 		account.wantBalance(t, 2*annsPayout.Cents)
 	})
 }
 
-// See "Resume after a crash" in use-steps-and-jobs.md.
+// See "Sagas with a reconciler" in use-steps-and-jobs.md.
 func TestResumeReconcilesAfterA21HourWindowButNotAfterA23HourOne(t *testing.T) {
 	t.Parallel()
 	for window, want := range map[time.Duration]bool{21 * time.Hour: true, 23 * time.Hour: false} {

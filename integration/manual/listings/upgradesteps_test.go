@@ -33,7 +33,7 @@ func (r *refunder) refund(ctx context.Context, key string, cents int) error {
 func TestNewRefundKeysNeedAPrefixThatOldKeysNeverHad(t *testing.T) {
 	t.Parallel()
 	for prefix, want := range map[string]int{"refund-": 100, "refund-id-": 200} {
-		r := refunder{payments: paymentsAsInFunctionGuide(t, stores.Memory(t))}
+		r := refunder{payments: operationOfFunctionGuide(t, stores.Memory(t))}
 		testenv.Must(t, r.refund(t.Context(), "refund-7", 100)) // the old version refunds order 7
 		testenv.Must(t, r.refund(t.Context(), prefix+"7", 100)) // the new version pays refund 7
 		if r.paid != want {
@@ -46,7 +46,7 @@ func TestDroppedRefundThatIsGrantedAgainPaysTwiceUnlessItsRetriesStop(t *testing
 	t.Parallel()
 	for retried, want := range map[bool]int{false: 300, true: 500} {
 		synctest.Test(t, func(t *testing.T) {
-			r := refunder{payments: paymentsAsInFunctionGuide(t, stores.Memory(t))}
+			r := refunder{payments: operationOfFunctionGuide(t, stores.Memory(t))}
 			testenv.Must(t, r.refund(t.Context(), "refund-order-7", 100))
 			wantError(t, r.refund(t.Context(), "refund-order-7", 200), idem.ErrMismatch)
 			testenv.Must(t, r.refund(t.Context(), "refund-id-3", 200))
@@ -65,7 +65,7 @@ func TestDroppedRefundThatIsGrantedAgainPaysTwiceUnlessItsRetriesStop(t *testing
 func TestComplaintThatAnOldProcessStoresIsFinalUntilARetryChargesAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		payments, provider := paymentsAsInFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
+		payments, provider := operationOfFunctionGuide(t, stores.Memory(t)), new(forgetful.Provider)
 		pay := func(charge func(context.Context) (string, error)) error {
 			return testenv.ErrorOf(idem.Execute(t.Context(), "charge-order-8", charge, idem.On(payments)))
 		}

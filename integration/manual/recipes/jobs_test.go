@@ -20,7 +20,7 @@ func deadLetterShop(t *testing.T) (*shop, *shipper) {
 	return s, j
 }
 
-// See "Send a dead letter again" in use-steps-and-jobs.md.
+// See "Send a dead letter again" in run-jobs.md.
 func TestRetriedDeadLetterSkipsItsFinishedSteps(t *testing.T) {
 	t.Parallel()
 	for _, providerRemembers := range []bool{false, true} {
@@ -86,7 +86,7 @@ func TestOldDeadLetterStopsAtItsExpiredStep(t *testing.T) {
 	expect(t, "the ledger", s.ledger(), "book")
 }
 
-// See "Troubleshoot a stuck event" in use-steps-and-jobs.md, and "Restore a backup" in
+// See "Troubleshoot a stuck event" in run-jobs.md, and "Restore a backup" in
 // store-failures.md.
 func TestResolvedJobRunsNoMore(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows use-transactions.md.
+// This file follows restore-a-lost-response.md.
 
 import (
 	"context"
@@ -91,7 +91,7 @@ func timeOut() error { return errTimeout }
 // response.
 func lostResponseCommands(t *testing.T) (find, record string) {
 	t.Helper()
-	guide, err := os.ReadFile("../../../docs/how-to/use-transactions.md")
+	guide, err := os.ReadFile("../../../docs/how-to/restore-a-lost-response.md")
 	testenv.Must(t, err)
 	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
 	if len(blocks) != 2 {

@@ -146,7 +146,7 @@ func TestStepThatCommittedJustBeforeACrashIsNotBookedAgain(t *testing.T) {
 	expect(t, "charges", s.bank.charges(), "tea")
 }
 
-// See "Erase personal data" in operate.md.
+// See "Erase results that were already stored" in erase-personal-data.md.
 func TestErasureLeavesTheLedgerAlone(t *testing.T) {
 	t.Parallel()
 	scope := idem.WithScope("pay out")

@@ -34,7 +34,7 @@ type setup struct {
 	declinesWith int  // the status of a decline, if it isn't 402
 }
 
-// setups contains each wiring that serve-http.md and serve-rpc.md describe.
+// setups contains each wiring that routers.md and serve-rpc.md describe.
 var setups = map[string]setup{
 	"net/http": {build: func(t *testing.T, b *bank) http.Handler {
 		t.Helper()

@@ -2,18 +2,27 @@ package guide
 
 import (
 	"context"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemnats"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
+type Order struct{ Cents int }
+
 var (
 	ctx            context.Context
-	consumer       jetstream.Consumer
+	db             *sql.DB
+	js             jetstream.JetStream
 	orders         *idem.Operation
-	charge         func(context.Context, jetstream.Msg) error
-	saveDeadLetter func(context.Context, jetstream.Msg, error) error
+	provider       func(context.Context, string, int) (string, error)
+	ErrDeclined    error
+	ErrUnavailable error
 )

@@ -1,9 +1,17 @@
 package guide
 
 import (
+	"context"
+	"log"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/idemotel"
 )
 
-var store driver.Driver
+var (
+	ctx      context.Context
+	store    driver.Driver
+	payments *idem.Operation
+	events   *idem.Operation
+)

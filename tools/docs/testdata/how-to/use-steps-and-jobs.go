@@ -15,8 +15,6 @@ type Payout struct {
 	Cents         int64
 }
 
-type Transfer struct{ ID string }
-
 var (
 	ctx         context.Context
 	store       driver.Driver
@@ -28,14 +26,7 @@ var (
 	provider    struct {
 		Pay func(context.Context, string, int64) (string, error)
 	}
-	broker struct {
-		Send func(context.Context, string, Transfer) error
-	}
 	err    error
 	payout Payout
 	book   func(context.Context, Payout, string) (int64, error)
 )
-
-type Renewal struct{ Month, Customer string }
-
-var renew func(context.Context, Renewal) error

@@ -1,0 +1,30 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemqueue"
+	"github.com/idem-go/idem/transports/idemriver"
+)
+
+type Renewal struct{ Month, Customer string }
+
+var (
+	ctx         context.Context
+	store       driver.Driver
+	ErrDeclined error
+	amountDue   func(context.Context, Renewal) (int64, error)
+	saveInvoice func(context.Context, Renewal, string, bool) error
+	key         idem.KeyFunc[Renewal]
+	renewOnce   func(context.Context, Renewal) (bool, error)
+	provider    struct {
+		Pay func(context.Context, string, int64) (string, error)
+	}
+	customers []string
+	zone      *time.Location
+	bill      func(customer string) func(context.Context) error
+)
