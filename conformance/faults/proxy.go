@@ -1,10 +1,10 @@
 package faults
 
 import (
-	"errors"
 	"io"
-	"net"
 	"sync"
+
+	"github.com/idem-go/idem/internal/base/tcpproxy"
 )
 
 // Direction is the direction of a message.
@@ -40,12 +40,9 @@ const (
 // Proxy forwards client connections to a server and can cut them, stall them, or make them hang.
 // It's safe for concurrent use.
 type Proxy struct {
-	listener   net.Listener
-	target     string
-	goroutines sync.WaitGroup
+	tcp *tcpproxy.Proxy
 
 	mu            sync.Mutex
-	closed        bool
 	connPairs     map[*connPair]struct{}
 	faultFor      func(Message) Fault
 	messageCounts [ToClient + 1]int
@@ -55,29 +52,27 @@ type Proxy struct {
 	deliverCalled    chan struct{}      // closed and replaced by Deliver
 }
 
-// connPair is a client's connection to the proxy and the proxy's matching connection to the server.
+// connPair adds the faults' state to a link. That state is protected by Proxy.mu.
 type connPair struct {
-	client, server                net.Conn
-	serverSentLast, faultInjected bool               // protected by Proxy.mu
-	silenced                      silencedDirections // protected by Proxy.mu
-	closeOnce                     sync.Once
-	closed                        chan struct{}
+	*tcpproxy.Link
+
+	serverSentLast, faultInjected bool
+	silenced                      silencedDirections
 }
 
 // NewProxy returns a proxy that listens on a free local port and forwards to target, the server's
 // host and port. You must call [Proxy.Close] when you're done.
 func NewProxy(target string) (*Proxy, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // Listen does not block
-	if err != nil {
+	p := &Proxy{connPairs: map[*connPair]struct{}{}, deliverCalled: make(chan struct{})}
+	var err error
+	if p.tcp, err = tcpproxy.Start(target, p.relay); err != nil {
 		return nil, err
 	}
-	p := &Proxy{listener: l, target: target, connPairs: map[*connPair]struct{}{}, deliverCalled: make(chan struct{})}
-	p.goroutines.Go(p.accept)
 	return p, nil
 }
 
 // Addr returns the address that clients should connect to.
-func (p *Proxy) Addr() string { return p.listener.Addr().String() }
+func (p *Proxy) Addr() string { return p.tcp.Addr() }
 
 // Handle makes the proxy call f for every subsequent message and apply the fault it returns. Calls
 // to f are never concurrent. If f is nil, all messages are delivered.
@@ -96,55 +91,22 @@ func (p *Proxy) RoundTrips() int {
 }
 
 // Cut breaks all currently open connections.
-func (p *Proxy) Cut() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for l := range p.connPairs {
-		l.close()
-	}
-}
+func (p *Proxy) Cut() { p.tcp.Cut() }
 
 // Close stops the proxy, breaks all connections, and waits for them to end.
-func (p *Proxy) Close() error {
-	p.mu.Lock()
-	p.closed = true
-	p.mu.Unlock()
-	err := p.listener.Close()
-	p.Cut()
-	p.goroutines.Wait()
-	return err
-}
+func (p *Proxy) Close() error { return p.tcp.Close() }
 
-func (p *Proxy) accept() {
-	for {
-		client, err := p.listener.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err == nil {
-			p.goroutines.Go(func() { p.serve(client) })
-		}
-	}
-}
-
-func (p *Proxy) serve(client net.Conn) {
-	server, err := net.Dial("tcp", p.target) //nolint:noctx // Close does not wait for long on a local server
-	if err != nil {
-		_ = client.Close()
-		return
-	}
-	l := &connPair{client: client, server: server, serverSentLast: true, closed: make(chan struct{})}
+func (p *Proxy) relay(link *tcpproxy.Link) {
 	p.mu.Lock()
+	l := &connPair{Link: link, serverSentLast: true, silenced: p.newConnsSilenced}
 	p.connPairs[l] = struct{}{}
-	l.silenced = p.newConnsSilenced
-	if p.closed {
-		l.close()
-	}
 	p.mu.Unlock()
+
 	var both sync.WaitGroup
-	both.Go(func() { p.forward(l, ToServer, client, server) })
-	both.Go(func() { p.forward(l, ToClient, server, client) })
+	both.Go(func() { p.forward(l, ToServer, l.Client, l.Server) })
+	both.Go(func() { p.forward(l, ToClient, l.Server, l.Client) })
 	both.Wait()
+
 	p.mu.Lock()
 	delete(p.connPairs, l)
 	p.mu.Unlock()
@@ -152,7 +114,7 @@ func (p *Proxy) serve(client net.Conn) {
 
 // forward relays one side's messages until either connection closes.
 func (p *Proxy) forward(l *connPair, d Direction, from io.Reader, to io.Writer) {
-	defer l.close()
+	defer l.Cut()
 	buffer := make([]byte, 1<<16)
 	for {
 		n, err := from.Read(buffer)
@@ -174,7 +136,7 @@ func (p *Proxy) forwardMessage(l *connPair, m Message, to io.Writer) bool {
 	case CutWithin:
 		data = data[:len(data)/2]
 	case Stall:
-		<-l.closed
+		<-l.Done()
 		return false
 	case Pass, CutAfter:
 	}
@@ -200,12 +162,4 @@ func (p *Proxy) decideFault(l *connPair, m *Message) Fault {
 	}
 	l.faultInjected = fault != Pass
 	return fault
-}
-
-func (l *connPair) close() {
-	l.closeOnce.Do(func() {
-		close(l.closed)
-		_ = l.client.Close()
-		_ = l.server.Close()
-	})
 }

@@ -53,7 +53,7 @@ func (p *Proxy) waitWhileSilenced(l *connPair, d Direction) bool {
 		}
 		select {
 		case <-delivered:
-		case <-l.closed:
+		case <-l.Done():
 			return false
 		}
 	}

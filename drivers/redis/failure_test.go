@@ -297,6 +297,6 @@ func TestRequestReturnsWhenItsContextEndsAlthoughTheServerIsSilent(t *testing.T)
 			t.Errorf("%s is still waiting for the server, want it to return when its context is canceled", name)
 		}
 		cancel()
-		p.cut() // otherwise Close of the client would wait for the server
+		p.Cut() // otherwise Close of the client would wait for the server
 	}
 }

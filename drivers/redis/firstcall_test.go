@@ -16,7 +16,7 @@ func TestFailoverBeforeTheFirstCallIsOnlyAnOutage(t *testing.T) {
 	t.Parallel()
 	replica, master := pair(t)
 	address := proxyOf(t, master.addr())
-	store := setupOn(t, dial(t, rueidis.ClientOption{InitAddress: []string{address.listener.Addr().String()}})).Store
+	store := setupOn(t, dial(t, rueidis.ClientOption{InitAddress: []string{address.Addr()}})).Store
 	payments, err := idem.New("payments", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
 	testenv.Must(t, err)
 	shop := &busyShop{payments: payments}
@@ -26,7 +26,7 @@ func TestFailoverBeforeTheFirstCallIsOnlyAnOutage(t *testing.T) {
 		t.Fatalf("while the address leads to a replica, got %v, want only ErrStore", err)
 	}
 
-	address.leadTo(replica.addr())
+	address.Redirect(replica.addr())
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		err := shop.pay(t.Context(), 1)
 		if err == nil {

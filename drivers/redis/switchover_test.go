@@ -63,7 +63,7 @@ func checkSwitchover(t *testing.T, open func(address string) driver.Driver) {
 	t.Helper()
 	replica, master := pair(t)
 	address := proxyOf(t, master.addr())
-	shop := &busyShop{payments: teststores.Operation(t, "payments", open(address.listener.Addr().String()), idem.AtLeastOnce)}
+	shop := &busyShop{payments: teststores.Operation(t, "payments", open(address.Addr()), idem.AtLeastOnce)}
 	testenv.Must(t, shop.payNewOrders(t.Context()))
 
 	switched := make(chan struct{})
@@ -79,7 +79,7 @@ func checkSwitchover(t *testing.T, open func(address string) driver.Driver) {
 		}
 	})
 	master.failOverTo(replica)
-	address.leadTo(replica.addr())
+	address.Redirect(replica.addr())
 	close(switched)
 	load.Wait()
 

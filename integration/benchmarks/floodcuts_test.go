@@ -26,7 +26,7 @@ func openCutSQL(b *testing.B, client string, backend testenv.Name) driver.Driver
 	nextCut.Store(time.Now().Add(floodCutInterval).UnixNano())
 	db := sqlx.MustOpen(client, proxied(b, dsn, func(client, server net.Conn) {
 		go forward(server, cutConn{client, &nextCut}, floodTrip/2)
-		go forward(client, server, floodTrip/2)
+		forward(client, server, floodTrip/2)
 	}))
 	b.Cleanup(func() { _ = db.Close() })
 	db.SetMaxOpenConns(throttledConnections)

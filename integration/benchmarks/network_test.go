@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/idem-go/idem/internal/base/tcpproxy"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -21,34 +22,19 @@ func delayed(b *testing.B, dsn string, trip time.Duration) string {
 	}
 	return proxied(b, dsn, func(client, server net.Conn) {
 		go forward(server, client, trip/2)
-		go forward(client, server, trip/2)
+		forward(client, server, trip/2)
 	})
 }
 
 // proxied returns an address (or data source name) that leads to the same server through a proxy.
-// link starts copying data between each client and the server.
+// link copies data between a client and the server until their connection ends.
 func proxied(b *testing.B, dsn string, link func(client, server net.Conn)) string {
 	b.Helper()
 	address := regexp.MustCompile(`127\.0\.0\.1:\d+`)
-	server := address.FindString(dsn)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	proxy, err := tcpproxy.Start(address.FindString(dsn), func(l *tcpproxy.Link) { link(l.Client, l.Server) })
 	testenv.Must(b, err)
-	b.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			conn, err := net.Dial("tcp", server)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			link(client, conn)
-		}
-	}()
-	return address.ReplaceAllString(dsn, l.Addr().String())
+	b.Cleanup(func() { _ = proxy.Close() })
+	return address.ReplaceAllString(dsn, proxy.Addr())
 }
 
 // forward copies data from one connection to the other, after a delay. When one of them is closed,

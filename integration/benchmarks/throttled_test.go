@@ -121,7 +121,7 @@ func openThrottledRedis(b *testing.B, scriptTime time.Duration) driver.Driver {
 	var busy sync.Mutex
 	address := proxied(b, strings.TrimPrefix(testenv.Backend(b, testenv.Redis), "redis://"), func(client, server net.Conn) {
 		go forward(client, server, 0)
-		go forwardScripts(server, client, &busy, scriptTime)
+		forwardScripts(server, client, &busy, scriptTime)
 	})
 	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{address}})
 	testenv.Must(b, err)

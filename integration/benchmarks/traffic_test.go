@@ -20,7 +20,7 @@ func (t *traffic) distant(b *testing.B, dsn string) string {
 	return proxied(b, dsn, func(client, server net.Conn) {
 		counted := &countedClient{Conn: client, traffic: t}
 		go forward(server, counted, time.Millisecond/2)
-		go forward(counted, server, time.Millisecond/2)
+		forward(counted, server, time.Millisecond/2)
 	})
 }
 

@@ -2,10 +2,12 @@ package outages_test
 
 import (
 	"bytes"
+	"io"
 	"net"
 	"sync"
 	"testing"
 
+	"github.com/idem-go/idem/internal/base/tcpproxy"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -28,57 +30,39 @@ type connectionCount struct {
 
 func newRelay(t *testing.T, target string) *relay {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	r := &relay{open: map[net.Conn]bool{}}
+	proxy, err := tcpproxy.Start(target, r.serve)
 	testenv.Must(t, err)
-	t.Cleanup(func() { _ = listener.Close() })
-
-	r := &relay{addr: listener.Addr().String(), open: map[net.Conn]bool{}}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go r.serve(client, target)
-		}
-	}()
+	t.Cleanup(func() { _ = proxy.Close() })
+	r.addr = proxy.Addr()
 	return r
 }
 
-func (r *relay) serve(client net.Conn, target string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", target)
-	if err != nil {
-		return
-	}
-	defer server.Close()
+func (r *relay) serve(l *tcpproxy.Link) {
 	go func() {
-		_, _ = server.(*net.TCPConn).WriteTo(client)
-		_ = client.Close()
+		_, _ = io.Copy(l.Client, l.Server)
+		_ = l.Client.Close()
 	}()
 
 	// Reading goes on during a delay, so that a connection counts only until its client closes it.
 	messages := make(chan []byte, 1024)
-	go r.read(client, messages)
+	go r.read(l.Client, messages)
 	for message := range messages {
-		r.awaitDelivery(client)
-		_, _ = server.Write(message)
+		r.awaitDelivery(l)
+		_, _ = l.Server.Write(message)
 	}
 }
 
 func (r *relay) read(client net.Conn, messages chan<- []byte) {
 	defer close(messages)
 	defer r.remove(client)
-	buffer := make([]byte, 64<<10)
-	for first := true; ; first = false {
-		n, err := client.Read(buffer)
-		if err != nil {
-			return
-		}
-		if first && !isCancelRequest(buffer[:n]) {
+	first := true
+	for message := range tcpproxy.Messages(client) {
+		if first && !isCancelRequest(message) {
 			r.add(client)
 		}
-		messages <- bytes.Clone(buffer[:n])
+		first = false
+		messages <- bytes.Clone(message)
 	}
 }
 
@@ -127,11 +111,14 @@ func (r *relay) delay(all bool) (end func()) {
 	return func() { close(resumed) }
 }
 
-func (r *relay) awaitDelivery(client net.Conn) {
+func (r *relay) awaitDelivery(l *tcpproxy.Link) {
 	r.mu.Lock()
-	delayed, resumed := r.delayed != nil && r.delayed(client), r.resumed
+	delayed, resumed := r.delayed != nil && r.delayed(l.Client), r.resumed
 	r.mu.Unlock()
 	if delayed {
-		<-resumed
+		select {
+		case <-resumed:
+		case <-l.Done():
+		}
 	}
 }

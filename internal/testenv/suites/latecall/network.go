@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/idem-go/idem/internal/base/tcpproxy"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -52,20 +53,11 @@ type incident struct {
 func NewNetwork(t *testing.T, target string) *Network {
 	t.Helper()
 
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	n := new(Network)
+	proxy, err := tcpproxy.Start(target, n.relay)
 	testenv.Must(t, err)
-	t.Cleanup(func() { _ = listener.Close() })
-
-	n := &Network{Addr: listener.Addr().String()}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go n.serve(client, target)
-		}
-	}()
+	t.Cleanup(func() { _ = proxy.Close() })
+	n.Addr = proxy.Addr()
 	return n
 }
 
@@ -103,51 +95,34 @@ func (n *Network) countRequest() (i *incident, number int) {
 	return n.incident, n.incident.requests
 }
 
-func (n *Network) serve(client net.Conn, target string) {
-	defer func() { _ = client.Close() }()
-	server, err := net.Dial("tcp", target) //nolint:noctx // the server is local
-	if err != nil {
-		return
-	}
-	defer func() { _ = server.Close() }()
-
+func (n *Network) relay(l *tcpproxy.Link) {
 	replied := make(chan struct{}, 1)
-	go forwardReplies(server, client, replied)
+	go forwardReplies(l, replied)
 
-	buffer := make([]byte, 64<<10)
-	for {
-		size, err := client.Read(buffer)
-		if err != nil {
-			return
-		}
+	for request := range tcpproxy.Messages(l.Client) {
 		switch i, number := n.countRequest(); {
 		case i == nil, number != i.lost && number != i.late:
-			_, _ = server.Write(buffer[:size])
+			_, _ = l.Server.Write(request)
 		case number == i.lost:
 			return
 		default:
-			i.holdBack(buffer[:size], client, server, replied)
+			i.holdBack(request, l.Client, l.Server, replied)
 		}
 	}
 }
 
 // forwardReplies signals each reply on replied, and closes that channel when the server's
 // connection ends.
-func forwardReplies(server, client net.Conn, replied chan<- struct{}) {
+func forwardReplies(l *tcpproxy.Link, replied chan<- struct{}) {
 	defer close(replied)
-	defer func() { _ = client.Close() }()
+	defer func() { _ = l.Client.Close() }()
 
-	buffer := make([]byte, 64<<10)
-	for {
-		size, err := server.Read(buffer)
-		if err != nil {
-			return
-		}
+	for reply := range tcpproxy.Messages(l.Server) {
 		select {
 		case replied <- struct{}{}:
 		default:
 		}
-		_, _ = client.Write(buffer[:size])
+		_, _ = l.Client.Write(reply)
 	}
 }
 
