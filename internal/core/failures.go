@@ -4,12 +4,21 @@ import (
 	"errors"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/format/outcome"
 )
 
-// OnlyCommittedDetail is the Detail of an idem.ErrResultOmitted whose function committed an
-// enlisted transaction and left no outcome. It tells that case apart from a result that was too
-// large to store.
-const OnlyCommittedDetail = "idem knows only that its transaction committed, so look up what it wrote"
+// ErrOnlyCommitted is the cause of an idem.ErrResultOmitted whose function committed an enlisted
+// transaction and left no outcome. It tells that case apart from a result that was too large to store.
+var ErrOnlyCommitted error = onlyCommittedError{}
+
+type onlyCommittedError struct{}
+
+func (onlyCommittedError) Error() string {
+	return "idem knows only that its transaction committed, so look up what it wrote"
+}
+
+// Traces implements [outcome.Traced], so that this marker isn't stored with a step's failure.
+func (onlyCommittedError) Traces() outcome.Traces { return nil }
 
 // ErrErrorResult represents the failure of an MCP tool that only sets IsError. Users can't declare
 // this error, so idem treats it as permanent in a key's first run.

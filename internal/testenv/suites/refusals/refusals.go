@@ -33,7 +33,7 @@ var errorsByName = []struct {
 	{"mismatch", &idem.Error{Reason: idem.ErrMismatch}},
 	{"expired", &idem.Error{Reason: idem.ErrKeyExpired}},
 	{"omitted", &idem.Error{Reason: idem.ErrResultOmitted}},
-	{"only committed", &idem.Error{Reason: idem.ErrResultOmitted, Detail: core.OnlyCommittedDetail}},
+	{"only committed", &idem.Error{Reason: idem.ErrResultOmitted, Err: core.ErrOnlyCommitted}},
 	{"unreadable", &idem.Error{Reason: idem.ErrUnreadable}},
 	{"store", &idem.Error{Reason: idem.ErrStore, RetryAfter: delay}},
 	{"store, caused by another reason", &idem.Error{Reason: idem.ErrStore, Err: idem.ErrMismatch}},
