@@ -132,13 +132,13 @@ func TestAdviceForALostEffectNamesWhatAResumableCallStillLacks(t *testing.T) {
 	t.Parallel()
 	// Each row follows the advice of the one before it.
 	for _, tc := range []struct {
-		resumable, resumes, beginsWithStep bool
-		advice                             string
+		resumable, resumes, untilDone bool
+		advice                        string
 	}{
-		{advice: "use idem.Resumable"},
+		{advice: "use idem.UntilDone"},
 		{resumable: true, advice: "call Process.Resume"},
-		{resumable: true, resumes: true, advice: "with a step that has no effect"},
-		{resumable: true, resumes: true, beginsWithStep: true},
+		{resumable: true, resumes: true, advice: "instead of idem.Resumable"},
+		{resumable: true, resumes: true, untilDone: true},
 	} {
 		c, err := newConfig(func(p *Process) Call {
 			charge, ship := p.Effect("charge", Keyed()), p.Effect("ship", After("charge"), Keyed())
@@ -147,15 +147,13 @@ func TestAdviceForALostEffectNamesWhatAResumableCallStillLacks(t *testing.T) {
 			if tc.resumable {
 				opts = append(opts, idem.Resumable())
 			}
+			if tc.untilDone {
+				opts = []idem.WrapOption{idem.UntilDone()}
+			}
 			if tc.resumes {
 				p.Resume(payments)
 			}
 			pay, err := idem.Wrap(payments, "pay", orderKey, func(ctx context.Context, _ string) (string, error) {
-				if tc.beginsWithStep {
-					if _, err := idem.Step(ctx, "begin", func(context.Context) (bool, error) { return true, nil }); err != nil {
-						return "", err
-					}
-				}
 				if _, err := step(ctx, charge); err != nil {
 					return "", err
 				}
