@@ -29,7 +29,7 @@ type ending struct {
 var endings = []ending{
 	{name: "succeeds", want: "201 | 201 | 201 | 1 | 1 | nothing"},
 	{name: "declines the card", charge: []behaviour{answers(402, "")}, want: "402 | 402 | 402 | 0 | 0 | nothing"},
-	{name: "rejects the token", charge: []behaviour{answers(400, "card")}, want: "400 | 400 | 400 | 0 | 0 | nothing"},
+	{name: "rejects the token", charge: []behaviour{answers(400, "card")}, want: "402 | 402 | 402 | 0 | 0 | nothing"},
 	{name: "charges, but times out", charge: []behaviour{timesOut}, want: "503 | 201 | 201 | 1 | 1 | nothing"},
 	{name: "times out, then returns 401", charge: []behaviour{timesOut, answers(401, "")}, want: "503 | 503 | 201 | 1 | 1 | nothing"},
 	{name: "times out, then returns 409", charge: []behaviour{timesOut, answers(409, "")}, want: "503 | 503 | 201 | 1 | 1 | nothing"},

@@ -136,9 +136,10 @@ func TestChargeIsNotRepeatedAfterTheProviderHasForgottenItsKey(t *testing.T) {
 		f.resume(t)
 		f.want(t, 0, "charge")
 
-		refunded := idem.Failed(errors.New("refunded"))
-		testenv.Must(t, f.service.orders.Resolve(t.Context(), idem.JoinKey("ann", "order-7"), refunded, idem.WithScope("subscribe")))
-		f.post(t, "ann", "visa", http.StatusGone)
+		key, scope := idem.JoinKey("ann", "order-7"), idem.WithScope("subscribe")
+		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.Failed(errDeclined), scope, idem.AtStep("charge")))
+		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.NotRun(), scope))
+		f.post(t, "ann", "visa", http.StatusPaymentRequired)
 		f.want(t, 0, "charge")
 	})
 }

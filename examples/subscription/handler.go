@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
@@ -28,7 +29,6 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 	}
 
 	id, err := s.subscribeOnce(r.Context(), o)
-	var stored *idem.ReplayedError
 	switch {
 	case err == nil:
 		w.Header().Set("Content-Type", "application/json")
@@ -36,18 +36,10 @@ func (s *service) postSubscription(w http.ResponseWriter, r *http.Request) {
 		if err := json.NewEncoder(w).Encode(map[string]string{"id": id}); err != nil {
 			slog.Warn("failed to send the response", "error", err)
 		}
-	case errors.Is(err, errDeclined):
-		http.Error(w, "the card was declined", http.StatusPaymentRequired)
-	case errors.Is(err, errRejected):
-		http.Error(w, "the card is not valid", http.StatusBadRequest)
-	case errors.Is(err, idem.ErrMismatch):
-		http.Error(w, "this key belongs to another order, which may have been paid", http.StatusUnprocessableEntity)
-	case errors.As(err, &stored): // a failure that an operator recorded
-		http.Error(w, "the order was canceled", http.StatusGone)
+	case errors.As(err, new(*idem.ReplayedError)): // a stored failure
+		http.Error(w, "the payment failed", http.StatusPaymentRequired)
 	default:
-		slog.Warn("a subscription is pending", "error", err)
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, "pending: retry with the same key", http.StatusServiceUnavailable)
+		idemhttp.WriteError(w, r, err)
 	}
 }
 

@@ -3,16 +3,14 @@
 //
 // If an order outlasts its rerun window, its outcome becomes unknown. Unless its "charge" step
 // finished, ask the provider about the key that "idem show KEY --step charge --purpose provider"
-// prints. Then run "idem resolve KEY":
+// prints, and record what you find with "idem resolve KEY --step charge":
 //
-//   - If the step finished, fix whatever kept the subscription from being recorded, and pass
-//     --not-run.
-//   - If it didn't finish but the card was charged, record the subscription and send the receipt
-//     manually, and pass --succeeded '"CHARGE_ID"'.
-//   - If there was no charge and the customer still wants the order, pass --not-run, and Resume
-//     charges the card.
-//   - If there was no charge or you refunded it, pass --failed canceled, and the client receives a
-//     410.
+//   - If the card was charged, pass --succeeded '"CHARGE_ID"'.
+//   - If there was no charge or you refunded it, pass --failed canceled --error declined, and the
+//     client receives a 402.
+//   - If there was no charge and the customer still wants the order, record nothing for the step.
+//
+// Then fix whatever stopped the order, and run "idem resolve KEY --not-run", so that Resume continues it.
 package main
 
 import (
@@ -28,6 +26,7 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
@@ -48,7 +47,8 @@ func run() error {
 	must(db.ExecContext(ctx, schema))
 	store := must(idemsql.Open(ctx, db))
 	s := newService(store, providers{charge: charge, mail: mail})
-	err := errors.Join(s.orders.Verify(ctx), s.ledger.Verify(ctx), s.jobs.Verify(ctx))
+	registry := must(idem.NewRegistry(nil, s.orders, s.ledger, s.jobs))
+	err := registry.Verify(ctx)
 	if err != nil {
 		return err
 	}
@@ -56,10 +56,9 @@ func run() error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /subscriptions", s.postSubscription)
 	server := &http.Server{Addr: "localhost:8080", Handler: mux, ReadTimeout: 10 * time.Second}
-	ended := make(chan error, 3)
+	ended := make(chan error, 2)
 	go func() { ended <- server.ListenAndServe() }()
-	go func() { ended <- s.orders.Resume(ctx) }()
-	go func() { ended <- s.jobs.Resume(ctx) }()
+	go func() { ended <- registry.Resume(ctx) }()
 	select {
 	case <-ctx.Done():
 	case err = <-ended:
@@ -68,6 +67,5 @@ func run() error {
 
 	grace, cancel := context.WithTimeout(context.Background(), 35*time.Second)
 	defer cancel()
-	return errors.Join(err, server.Shutdown(grace),
-		s.orders.Drain(grace), s.ledger.Drain(grace), s.jobs.Drain(grace))
+	return errors.Join(err, server.Shutdown(grace), registry.Drain(grace))
 }

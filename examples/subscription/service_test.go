@@ -50,7 +50,8 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 		request.Header.Set("X-Customer", "ann")
 		request.Header.Set("Idempotency-Key", "order-7")
 		return idemtest.HTTP(http.HandlerFunc(s.postSubscription), request)
-	}, emptyStore, rowForEachCharge, idemtest.WithLateRetry(72*time.Hour), earlierVersions)
+	}, emptyStore, rowForEachCharge, idemtest.WithLateRetry(72*time.Hour), earlierVersions,
+		idemtest.WithFailureStatus(http.StatusPaymentRequired, http.StatusInternalServerError))
 }
 
 func simulatedProviders(p *idemtest.Process) providers {

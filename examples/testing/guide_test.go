@@ -16,7 +16,7 @@ func TestGuideShowsCodeThatRuns(t *testing.T) {
 		return string(text)
 	}
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	source := read("../charge/charge_test.go") + read("../enlist/explore_test.go")
+	source := read("../charge/charge_test.go") + read("../enlist/explore_test.go") + read("unit_test.go")
 	blocks := strings.Split(read("../../docs/how-to/test-crashes.md"), "```go\n")[1:]
 	if len(blocks) == 0 {
 		t.Error("docs/how-to/test-crashes.md has no Go code")

@@ -3,7 +3,7 @@ package tests_test
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,7 +14,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 	"github.com/idem-go/idem/internal/testenv"
@@ -31,9 +30,7 @@ type Order struct {
 
 type Receipt struct{ ID string }
 
-type CardDeclined struct{ Code string } //nolint:errname // the README's name
-
-func (e *CardDeclined) Error() string { return "card declined: " + e.Code }
+var ErrDeclined = errors.New("the card was declined")
 
 type ProviderError struct{ Code string }
 
@@ -48,12 +45,12 @@ const (
 // function to move the money.
 type cardProvider func(ctx context.Context, key string) (id string, err error)
 
-func (pay cardProvider) Charge(ctx context.Context, key string, cents int) (Receipt, error) {
+func (pay cardProvider) Charge(ctx context.Context, key string, order Order) (Receipt, error) {
 	switch {
-	case cents == fraudulentCents:
+	case order.Cents == fraudulentCents:
 		return Receipt{}, &ProviderError{Code: "declined_as_fraud"}
-	case cents > cardLimit:
-		return Receipt{}, &CardDeclined{Code: "limit"}
+	case order.Cents > cardLimit:
+		return Receipt{}, ErrDeclined
 	}
 	id, err := pay(ctx, key)
 	return Receipt{ID: id}, err
@@ -75,69 +72,56 @@ func classifierAsInReadme() idem.OperationOption {
 func paymentsAsInReadme(store driver.Driver, extra ...idem.OperationOption) (*idem.Operation, error) {
 	if len(extra) > 0 {
 		return idem.New("payments", store, idem.AtLeastOnce, append(extra,
-			idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour), idem.Replayable[*CardDeclined]("card_declined"))...)
+			idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour), idem.ReplayableSentinel("declined", ErrDeclined))...)
 	}
 	payments, err := idem.New("payments", store, idem.AtLeastOnce,
-		idem.WithRetention(30*24*time.Hour),
+		idem.WithRetention(idem.RetainForever),
 		idem.WithRerunWindow(23*time.Hour),
-		idem.Replayable[*CardDeclined]("card_declined"))
+		idem.ReplayableSentinel("declined", ErrDeclined))
 	return payments, err
 }
 
-// wrapAsInReadme has the code under "Wrap a function," which tools/docs compares with the README.
+// wrapAsInReadme has the code under "Wrap a function," which tools/docs compares with the README. The
+// caller chooses when to run Resume.
 func wrapAsInReadme(
 	ctx context.Context, store driver.Driver, cards cardProvider, extra ...idem.OperationOption,
-) (func(context.Context, Order) (Receipt, error), error) {
+) (func(context.Context, Order) (Receipt, error), *idem.Operation, error) {
 	payments, err := paymentsAsInReadme(store, extra...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	err = payments.Verify(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	provider := cards.Charge
-	return func(ctx context.Context, order Order) (Receipt, error) {
-		charge := func(ctx context.Context) (Receipt, error) {
-			attempt, _ := idem.FromContext(ctx)
-			return provider(ctx, attempt.StepKey("charge"), order.Cents)
-		}
-		receipt, err := idem.Execute(ctx, "charge-"+order.ID, charge, idem.On(payments),
-			idem.WithScope(order.Customer),
-			idem.WithFingerprint(order, "Customer", "Cents"),
-			idem.WithWait(5*time.Second))
-		return receipt, err
-	}, nil
+	charge := func(ctx context.Context, order Order) (Receipt, error) {
+		attempt, _ := idem.FromContext(ctx)
+		return provider(ctx, attempt.StepKey("provider"), order)
+	}
+	pay, err := idem.Wrap(payments, "charge", idem.KeyOf(func(o Order) string { return o.ID }), charge,
+		idem.UntilDone(),
+		idem.WithInputFingerprint("Customer", "Cents"))
+	return pay, payments, err
 }
 
 type readmeAdvice string
 
 const (
 	advicePaid    readmeAdvice = "the order is paid"
-	adviceDecline readmeAdvice = "tell the customer"
-	adviceFailed  readmeAdvice = "no retry changes the failure"
-	adviceCheck   readmeAdvice = "stop retrying and check"
-	adviceRetry   readmeAdvice = "retry with the same key"
+	adviceFailed  readmeAdvice = "tell the customer"
+	advicePending readmeAdvice = "keep the order pending"
 )
 
 // adviceAsInReadme returns what the code under "Handle failures" tells its reader to do after err.
 func adviceAsInReadme(err error) readmeAdvice {
-	var (
-		decline  *CardDeclined
-		stored   *idem.ReplayedError
-		noResult *idem.Error
-	)
 	switch {
 	case err == nil:
 		return advicePaid
-	case errors.As(err, &decline):
-		return adviceDecline
-	case errors.As(err, &stored):
+	case errors.As(err, new(*idem.ReplayedError)):
 		return adviceFailed
-	case errors.As(err, &noResult) && !noResult.Retryable():
-		return adviceCheck
 	default:
-		return adviceRetry
+		return advicePending
 	}
 }
 
@@ -180,13 +164,15 @@ func orderAsInReadme(ctx context.Context, mysql, redis driver.Driver, order Orde
 func exploreReadmesCharge(t *testing.T, order Order, extra []idem.OperationOption, opts ...idemtest.Option) {
 	t.Helper()
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		chargeOnce, err := wrapAsInReadme(t.Context(), p.Store(), p.Effect("charge", idemtest.KeyedFor(24*time.Hour)).Do, extra...)
+		chargeOnce, payments, err := wrapAsInReadme(t.Context(), p.Store(), p.Effect("charge", idemtest.KeyedFor(24*time.Hour)).Do, extra...)
 		p.Must(err)
+		p.Resume(payments)
 		return idemtest.Func(func(ctx context.Context) (string, error) {
 			receipt, err := chargeOnce(ctx, order)
 			return receipt.ID, err
 		})
-	}, append(opts, idemtest.WithLateRetry(72*time.Hour))...)
+	}, append(opts, idemtest.WithLateRetry(72*time.Hour),
+		idemtest.WithFailureError(func(err error) bool { return adviceAsInReadme(err) == adviceFailed }))...)
 }
 
 func TestReadmesFunctionChargesOnceAfterEveryFault(t *testing.T) {
@@ -204,45 +190,29 @@ func TestReadmesClassifiedRefusalIsFinalAfterEveryFault(t *testing.T) {
 	exploreReadmesCharge(t, Order{ID: "order-7", Customer: "ann", Cents: fraudulentCents}, []idem.OperationOption{classifierAsInReadme()}, idemtest.WantFailure())
 }
 
-func Example_readmesDuplicateReceivesTheTypedError() {
-	ctx := context.Background()
-	store, _ := idemmemory.New()
-	payments, _ := paymentsAsInReadme(store)
-
-	for range 2 {
-		_, err := idem.Execute(ctx, "charge-order-8", func(context.Context) (Receipt, error) {
-			fmt.Println("charging")
-			return Receipt{}, &CardDeclined{Code: "limit"}
-		}, idem.On(payments))
-		var declined *CardDeclined
-		if errors.As(err, &declined) {
-			fmt.Println(declined.Code)
-		}
-	}
-	// Output:
-	// charging
-	// limit
-	// limit
-}
-
-func TestReadmesChargeSeparatesCustomersWithTheSameOrderID(t *testing.T) {
+func TestReadmesChargeFinishesWithoutItsClient(t *testing.T) {
 	t.Parallel()
-	chargeOnce, err := wrapAsInReadme(t.Context(), stores.Memory(t), func(_ context.Context, key string) (string, error) { return key, nil })
-	testenv.Must(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, provider := t.Context(), new(forgetful.Provider)
+		pay, payments, err := wrapAsInReadme(ctx, stores.Memory(t), func(_ context.Context, key string) (string, error) { return provider.Charge(key) })
+		testenv.Must(t, err)
+		go func() { log.Println(payments.Resume(ctx)) }()
 
-	anns, err := chargeOnce(t.Context(), Order{ID: "order-7", Customer: "ann", Cents: 500})
-	testenv.Must(t, err)
-	bobs, err := chargeOnce(t.Context(), Order{ID: "order-7", Customer: "bob", Cents: 500})
-	if err != nil || bobs == anns {
-		t.Errorf("got %v, %v; want a charge under another key than %v", bobs, err, anns)
-	}
+		if _, err := pay(ctx, Order{ID: "order-7", Customer: "ann", Cents: 500}); adviceAsInReadme(err) != advicePending {
+			t.Errorf("got %v after a lost reply, want the order to be pending", err)
+		}
+		time.Sleep(time.Minute) // on synctest's clock
+		if record, _, err := payments.Inspect(ctx, "order-7", idem.WithScope("charge")); err != nil || record.State != driver.StateCompleted {
+			t.Errorf("got the state %v and %v, want a completed call", record.State, err)
+		}
+	})
 }
 
 func TestReadmesFingerprintRejectsAnEditedOrderLongAfterATimeout(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		ctx, provider := t.Context(), new(forgetful.Provider)
-		chargeOnce, err := wrapAsInReadme(ctx, stores.Memory(t), func(_ context.Context, key string) (string, error) { return provider.Charge(key) })
+		chargeOnce, _, err := wrapAsInReadme(ctx, stores.Memory(t), func(_ context.Context, key string) (string, error) { return provider.Charge(key) })
 		testenv.Must(t, err)
 		_, _ = chargeOnce(ctx, Order{ID: "order-7", Customer: "ann", Cents: 500})
 		edited := Order{ID: "order-7", Customer: "ann", Cents: 900}
@@ -255,34 +225,6 @@ func TestReadmesFingerprintRejectsAnEditedOrderLongAfterATimeout(t *testing.T) {
 			t.Errorf("got %v, %v; want the original's charge", receipt, err)
 		}
 	})
-}
-
-func TestReadmesEarlyDuplicateWaitsOrIsToldToRetry(t *testing.T) {
-	t.Parallel()
-	for providerTakes, wantRetries := range map[time.Duration]int{time.Second: 0, 7 * time.Second: 1} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx := t.Context()
-			var charges atomic.Int64
-			chargeOnce, err := wrapAsInReadme(ctx, stores.Memory(t), func(context.Context, string) (string, error) {
-				time.Sleep(providerTakes) // on synctest's clock
-				return fmt.Sprint("ch-", charges.Add(1)), nil
-			})
-			testenv.Must(t, err)
-			order := Order{ID: "order-7", Customer: "ann", Cents: 500}
-			go func() { _, _ = chargeOnce(ctx, order) }()
-			synctest.Wait()
-
-			retries := 0
-			receipt, err := chargeOnce(ctx, order)
-			if adviceAsInReadme(err) == adviceRetry {
-				retries++
-				receipt, err = chargeOnce(ctx, order)
-			}
-			if err != nil || receipt.ID != "ch-1" || retries != wantRetries {
-				t.Errorf("got %v, %v after %d retries; want the first receipt after %d", receipt, err, retries, wantRetries)
-			}
-		})
-	}
 }
 
 // readmeRetry is an order that's sent twice, and the advice that follows each call.
@@ -303,7 +245,7 @@ func readmeRetries() map[string]readmeRetry {
 	record := func(outcome idem.Outcome) func(*testing.T, *idem.Operation, *Order) {
 		return func(t *testing.T, payments *idem.Operation, order *Order) {
 			t.Helper()
-			key, scope := "charge-"+order.ID, idem.WithScope(order.Customer)
+			key, scope := order.ID, idem.WithScope("charge")
 			seen, _, err := payments.Inspect(t.Context(), key, scope)
 			testenv.Must(t, err)
 			testenv.Must(t, payments.Correct(t.Context(), key, outcome, scope, idem.IfUnchanged(seen)))
@@ -313,22 +255,19 @@ func readmeRetries() map[string]readmeRetry {
 
 	return map[string]readmeRetry{
 		"success":            {cents: 500, want: [2]readmeAdvice{advicePaid, advicePaid}},
-		"decline":            {cents: cardLimit + 1, want: [2]readmeAdvice{adviceDecline, adviceDecline}},
-		"classified failure": {cents: fraudulentCents, want: [2]readmeAdvice{adviceRetry, adviceFailed}},
-		"timeout":            {cents: 500, firstReply: timeout, want: [2]readmeAdvice{adviceRetry, advicePaid}},
+		"decline":            {cents: cardLimit + 1, want: [2]readmeAdvice{adviceFailed, adviceFailed}},
+		"classified failure": {cents: fraudulentCents, want: [2]readmeAdvice{adviceFailed, adviceFailed}},
+		"timeout":            {cents: 500, firstReply: timeout, want: [2]readmeAdvice{advicePending, advicePaid}},
 		"complaint about parameters": {
-			cents: 500, firstReply: &ProviderError{Code: "invalid_amount"}, want: [2]readmeAdvice{adviceRetry, advicePaid},
+			cents: 500, firstReply: &ProviderError{Code: "invalid_amount"}, want: [2]readmeAdvice{advicePending, advicePaid},
 		},
 		"failure that an operator recorded": {
-			cents: 500, firstReply: timeout, between: record(idem.Failed(errors.New("canceled"))), want: [2]readmeAdvice{adviceRetry, adviceFailed},
+			cents: 500, firstReply: timeout, between: record(idem.Failed(errors.New("canceled"))), want: [2]readmeAdvice{advicePending, adviceFailed},
 		},
-		"ErrMismatch":       {cents: 500, between: edit, want: [2]readmeAdvice{advicePaid, adviceCheck}},
-		"ErrOutcomeUnknown": {cents: 500, firstReply: timeout, between: wait(3 * day), want: [2]readmeAdvice{adviceRetry, adviceCheck}},
-		"ErrKeyExpired": {
-			cents: 500, option: []idem.OperationOption{idem.WithTombstone(30 * day)}, between: wait(31 * day), want: [2]readmeAdvice{advicePaid, adviceCheck},
-		},
-		"ErrResultOmitted": {cents: 500, option: []idem.OperationOption{idem.WithMaxResultSize(1)}, want: [2]readmeAdvice{advicePaid, adviceCheck}},
-		"ErrUnreadable":    {cents: 500, between: record(idem.Succeeded(7)), want: [2]readmeAdvice{advicePaid, adviceCheck}},
+		"ErrMismatch":       {cents: 500, between: edit, want: [2]readmeAdvice{advicePaid, advicePending}},
+		"ErrOutcomeUnknown": {cents: 500, firstReply: timeout, between: wait(3 * day), want: [2]readmeAdvice{advicePending, advicePending}},
+		"ErrResultOmitted":  {cents: 500, option: []idem.OperationOption{idem.WithMaxResultSize(1)}, want: [2]readmeAdvice{advicePaid, advicePending}},
+		"ErrUnreadable":     {cents: 500, between: record(idem.Succeeded(7)), want: [2]readmeAdvice{advicePaid, advicePending}},
 	}
 }
 
@@ -339,7 +278,7 @@ func TestReadmesAdviceFitsEveryOutcome(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				ctx, store, reply := t.Context(), stores.Memory(t), test.firstReply
-				chargeOnce, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) { return "ch-1", reply },
+				chargeOnce, _, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) { return "ch-1", reply },
 					append(test.option, classifierAsInReadme())...)
 				testenv.Must(t, err)
 				payments, err := paymentsAsInReadme(store)
@@ -365,8 +304,8 @@ func TestReadmesAdviceRetriesWhileTheStoreOrAnotherCallIsBusy(t *testing.T) {
 	for _, err := range []*idem.Error{
 		{Reason: idem.ErrStore, Err: idem.ErrOverloaded}, {Reason: idem.ErrInProgress}, {Reason: idem.ErrLeaseLost}, {Reason: idem.ErrOutcomeUnknown},
 	} {
-		if got := adviceAsInReadme(err); got != adviceRetry {
-			t.Errorf("got the advice %q for %v, want %q", got, err, adviceRetry)
+		if got := adviceAsInReadme(err); got != advicePending {
+			t.Errorf("got the advice %q for %v, want %q", got, err, advicePending)
 		}
 	}
 }
@@ -376,7 +315,7 @@ func TestReadmesLateRetryWaitsForItsOutcomeInsteadOfChargingAgain(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		ctx, store := t.Context(), stores.Memory(t)
 		var charges atomic.Int64
-		chargeOnce, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) {
+		chargeOnce, _, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) {
 			charges.Add(1)
 			return "", errors.New("the provider's reply was lost")
 		})
@@ -386,8 +325,8 @@ func TestReadmesLateRetryWaitsForItsOutcomeInsteadOfChargingAgain(t *testing.T) 
 		time.Sleep(3 * 24 * time.Hour) // on synctest's clock
 
 		_, err = chargeOnce(ctx, order)
-		if got := adviceAsInReadme(err); got != adviceCheck {
-			t.Fatalf("got the advice %q for %v, want %q", got, err, adviceCheck)
+		if got := adviceAsInReadme(err); got != advicePending {
+			t.Fatalf("got the advice %q for %v, want %q", got, err, advicePending)
 		}
 
 		payments, err := paymentsAsInReadme(store)

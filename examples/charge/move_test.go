@@ -1,0 +1,248 @@
+package main
+
+// These tests follow docs/how-to/move-to-untildone.md, so leave them out of your copy.
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+type payFunc = func(context.Context, Order) (Receipt, error)
+
+// release is one version of a service that moves from an earlier recipe.
+type release struct {
+	*shop
+	handle payFunc
+}
+
+// chargeAsBefore is the earlier recipes' call, which has its own record and provider key.
+func (s *shop) chargeAsBefore(ctx context.Context, order Order) (Receipt, error) {
+	return idem.Execute(ctx, "charge-"+order.ID, func(ctx context.Context) (Receipt, error) {
+		attempt, _ := idem.FromContext(ctx)
+		return s.provider(ctx, attempt.StepKey("charge"), order)
+	}, idem.On(s.payments), idem.WithScope(order.Customer), idem.WithFingerprint(order, "Customer", "Cents"),
+		idem.WithWait(20*time.Second), idem.WithoutCancel())
+}
+
+// finishAsBefore is the earlier recipe's job.
+func (s *shop) finishAsBefore(ctx context.Context, order Order) error {
+	_, err := s.chargeAsBefore(ctx, order)
+	if err != nil && !errors.Is(err, ErrDeclined) {
+		return err
+	}
+	return testenv.ErrorOf(s.db.ExecContext(ctx, "UPDATE orders SET paid = $1 WHERE id = $2", err == nil, order.ID))
+}
+
+func (s *shop) payAsBefore(finishLater func(context.Context, Order) error) payFunc {
+	return func(ctx context.Context, order Order) (Receipt, error) {
+		if err := finishLater(ctx, order); err != nil {
+			return Receipt{}, err
+		}
+		return s.chargeAsBefore(ctx, order)
+	}
+}
+
+var earlierJobOptions = []idem.WrapOption{idem.WithInputFingerprint("Customer", "Cents"), idem.WithRerunWindow(100 * 365 * day), idem.WithUniqueKeys()}
+
+// releaseBeforeTheMove knows nothing about UntilDone or about the marker.
+func releaseBeforeTheMove(t *testing.T, s *shop, store driver.Driver, hasJob bool) release {
+	t.Helper()
+	s.payments = stores.Operation(t, "payments", store, idem.AtLeastOnce,
+		idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour), idem.ReplayableSentinel("declined", ErrDeclined))
+	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), s.finishAsBefore, earlierJobOptions...))
+	if !hasJob {
+		return release{s, s.chargeAsBefore}
+	}
+	return release{s, s.payAsBefore(finishLater)}
+}
+
+func releaseWithBothRecipes(s *shop, store driver.Driver, hasJob bool) release {
+	s.setUp(store)
+	payOld, usesNewRecipe := s.chargeAsBefore, markerInTheCharge(s.payments)
+	if hasJob {
+		payOld, usesNewRecipe = markerInTheJob(s)
+	}
+	return release{s, func(ctx context.Context, order Order) (Receipt, error) {
+		isNew, err := usesNewRecipe(ctx, order)
+		switch {
+		case err != nil:
+			return Receipt{}, err
+		case isNew:
+			return s.pay(ctx, order)
+		}
+		return payOld(ctx, order)
+	}}
+}
+
+type plainOrder = Order
+
+func markerInTheJob(s *shop) (payFunc, func(context.Context, Order) (bool, error)) {
+	type Order struct {
+		ID, Customer string
+		Cents        int
+		Moved        bool // set only in a marker
+	}
+
+	finish := func(ctx context.Context, order Order) error {
+		if order.Moved {
+			return nil
+		}
+		return s.finishAsBefore(ctx, plainOrder{order.ID, order.Customer, order.Cents})
+	}
+	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), finish, earlierJobOptions...))
+
+	usesNewRecipe := func(ctx context.Context, order Order) (bool, error) {
+		err := finishLater(ctx, Order{ID: order.ID, Moved: true})
+		if errors.Is(err, idem.ErrMismatch) { // the old recipe began this order
+			return false, nil
+		}
+		return err == nil, err
+	}
+
+	withField := func(o plainOrder) Order { return Order{ID: o.ID, Customer: o.Customer, Cents: o.Cents} }
+	return s.payAsBefore(func(ctx context.Context, o plainOrder) error { return finishLater(ctx, withField(o)) }),
+		func(ctx context.Context, o plainOrder) (bool, error) { return usesNewRecipe(ctx, withField(o)) }
+}
+
+func markerInTheCharge(payments *idem.Operation) func(context.Context, Order) (bool, error) {
+	usesNewRecipe := func(ctx context.Context, order Order) (bool, error) {
+		err := idem.Do(ctx, "charge-"+order.ID, func(context.Context) error { return nil }, idem.On(payments),
+			idem.WithScope(order.Customer), idem.WithFingerprint("moved"), idem.WithRetention(idem.RetainForever))
+		if errors.Is(err, idem.ErrMismatch) { // the old recipe began this order
+			return false, nil
+		}
+		return err == nil, err
+	}
+	return usesNewRecipe
+}
+
+// move has both releases on one store, as during a rollout or a rollback.
+type move struct {
+	t             *testing.T
+	db            *sql.DB
+	bank          *bank
+	before, after release
+}
+
+func inMove(t *testing.T, hasJob bool, test func(*move)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		m, store := &move{t: t, db: bubbledb.New(t), bank: newBank()}, stores.Memory(t)
+		must(m.db.ExecContext(t.Context(), schema))
+		m.before = releaseBeforeTheMove(t, &shop{db: m.db, provider: m.bank.charge}, store, hasJob)
+		m.after = releaseWithBothRecipes(&shop{db: m.db, provider: m.bank.charge}, store, hasJob)
+		test(m)
+		synctest.Wait()
+	})
+}
+
+// begin leaves an order paid, declined, or pending.
+func (m *move) begin(r release, state string) Order {
+	order := Order{ID: state, Customer: "ann", Cents: 500}
+	must(m.db.ExecContext(m.t.Context(), "INSERT INTO orders (id) VALUES ($1)", order.ID))
+	m.bank.set(func() { m.bank.declines[order.ID], m.bank.isSilent = state == "declined", state == "pending" })
+	_, _ = r.handle(m.t.Context(), order)
+	synctest.Wait()
+	m.bank.set(func() { m.bank.declines[order.ID], m.bank.isSilent = false, false })
+	return order
+}
+
+func (m *move) resume(r release) {
+	m.t.Helper()
+	time.Sleep(time.Hour)
+	testenv.Must(m.t, r.payments.ResumeOnce(m.t.Context()))
+}
+
+func TestOrderIsChargedOnlyByTheRecipeThatBeganIt(t *testing.T) {
+	t.Parallel()
+	for _, hasJob := range []bool{true, false} {
+		for _, direction := range []string{"rollout", "rollback"} {
+			for _, state := range []string{"paid", "declined", "pending"} {
+				t.Run(fmt.Sprintf("job %t/%s/%s", hasJob, direction, state), func(t *testing.T) {
+					t.Parallel()
+					inMove(t, hasJob, func(m *move) { m.crossWith(state, direction == "rollback", hasJob) })
+				})
+			}
+		}
+	}
+}
+
+// crossWith begins an order in one release and retries it in the other, and then ends the move.
+func (m *move) crossWith(state string, isRollback, hasJob bool) {
+	t, first, second := m.t, m.before, m.after
+	if isRollback {
+		first, second = second, first
+	}
+	order := m.begin(first, state)
+	if hasJob { // only the job's key is shared by customers
+		_, _ = second.handle(t.Context(), Order{ID: order.ID, Customer: "ann after signing in", Cents: order.Cents})
+	}
+	if _, err := second.handle(t.Context(), order); isRollback && !errors.Is(err, idem.ErrMismatch) {
+		t.Errorf("the release before the move returned %v, want ErrMismatch", err)
+	}
+	m.resume(second)
+	m.resume(m.after)
+	_, err := m.after.handle(t.Context(), order)
+
+	wantErr, wantCharges, wantSaved := error(nil), 1, "paid"
+	if state == "declined" {
+		wantErr, wantCharges, wantSaved = ErrDeclined, 0, "declined"
+	}
+	if !errors.Is(err, wantErr) || m.bank.charges(order.ID) != wantCharges {
+		t.Errorf("got %v and %d charges, want %v and %d", err, m.bank.charges(order.ID), wantErr, wantCharges)
+	}
+	if got := savedState(t, m.db, order.ID); got != wantSaved && (hasJob || isRollback) { // without a job, the old recipe saves nothing
+		t.Errorf("the order is %s, want %s", got, wantSaved)
+	}
+}
+
+func TestReleasesThatRaceForAnOrderChargeItOnce(t *testing.T) {
+	t.Parallel()
+	for _, hasJob := range []bool{true, false} {
+		inMove(t, hasJob, func(m *move) {
+			for i := range 20 {
+				order := Order{ID: fmt.Sprint("order-", i), Customer: "ann", Cents: 500}
+				var clicks sync.WaitGroup
+				for _, r := range []release{m.before, m.after, m.after, m.before}[i%2:] {
+					clicks.Go(func() { _, _ = r.handle(m.t.Context(), order) })
+				}
+				clicks.Wait()
+				if _, err := m.after.handle(m.t.Context(), order); err != nil || m.bank.charges(order.ID) != 1 {
+					m.t.Errorf("%s: got %v and %d charges, want one", order.ID, err, m.bank.charges(order.ID))
+				}
+			}
+		})
+	}
+}
+
+func TestReleaseBeforeTheMoveNeverRunsAnUnfinishedMarker(t *testing.T) {
+	t.Parallel()
+	inMove(t, true, func(m *move) {
+		type Order struct {
+			ID, Customer string
+			Cents        int
+			Moved        bool
+		}
+		crashing := stores.Operation(m.t, "payments", m.after.payments.Driver(), idem.AtLeastOnce, idem.WithRetention(idem.RetainForever))
+		mark := must(idem.Later(crashing, "finish", idem.KeyOf(func(o Order) string { return o.ID }),
+			func(context.Context, Order) error { return errNoReply }, earlierJobOptions...))
+		testenv.Must(m.t, mark(m.t.Context(), Order{ID: "order-7", Customer: "a scope that would be valid", Moved: true}))
+
+		m.resume(m.before)
+		if n := m.bank.charges("order-7"); n != 0 {
+			m.t.Errorf("got %d charges for a marker", n)
+		}
+	})
+}
