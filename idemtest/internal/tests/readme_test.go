@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -266,7 +267,7 @@ func readmeRetries() map[string]readmeRetry {
 		},
 		"ErrMismatch":       {cents: 500, between: edit, want: [2]readmeAdvice{advicePaid, advicePending}},
 		"ErrOutcomeUnknown": {cents: 500, firstReply: timeout, between: wait(3 * day), want: [2]readmeAdvice{advicePending, advicePending}},
-		"ErrResultOmitted":  {cents: 500, option: []idem.OperationOption{idem.WithMaxResultSize(1)}, want: [2]readmeAdvice{advicePaid, advicePending}},
+		"ErrResultOmitted":  {cents: 500, option: []idem.OperationOption{idem.WithMaxResultSize(200)}, want: [2]readmeAdvice{advicePaid, advicePending}},
 		"ErrUnreadable":     {cents: 500, between: record(idem.Succeeded(7)), want: [2]readmeAdvice{advicePaid, advicePending}},
 	}
 }
@@ -278,7 +279,7 @@ func TestReadmesAdviceFitsEveryOutcome(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				ctx, store, reply := t.Context(), stores.Memory(t), test.firstReply
-				chargeOnce, _, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) { return "ch-1", reply },
+				chargeOnce, _, err := wrapAsInReadme(ctx, store, func(context.Context, string) (string, error) { return strings.Repeat("long ID ", 50), reply },
 					append(test.option, classifierAsInReadme())...)
 				testenv.Must(t, err)
 				payments, err := paymentsAsInReadme(store)

@@ -44,19 +44,22 @@ func wrapPayment(store driver.Driver, charge payFunc) (payFunc, *idem.Operation,
 	return pay, op, err
 }
 
-func toProto(receipt string) *pb.SimpleResponse { return response(receipt) }
-
-func payAsInGuide(ctx context.Context, pay payFunc, order string) (*pb.SimpleResponse, error) {
-	switch receipt, err := pay(ctx, order); {
+func paymentStatus(err error) error {
+	switch {
 	case err == nil:
-		return toProto(receipt), nil
+		return nil
 	case errors.As(err, new(*idem.ReplayedError)):
-		return nil, status.Error(codes.FailedPrecondition, "the payment failed")
+		return status.Error(codes.FailedPrecondition, "the payment failed")
 	case errors.Is(err, idem.ErrMismatch):
-		return nil, status.Error(codes.AlreadyExists, "the payment began with another amount")
+		return status.Error(codes.AlreadyExists, "the payment began with another amount")
 	default: // log err, because the client doesn't see it
-		return nil, status.Error(codes.Unavailable, "the payment is pending; try again")
+		return status.Error(codes.Unavailable, "the payment is pending; try again")
 	}
+}
+
+func payAsInGuide(ctx context.Context, pay payFunc) (*pb.SimpleResponse, error) {
+	receipt, err := pay(ctx, "order-7")
+	return response(receipt), paymentStatus(err)
 }
 
 func TestProviderGuideShowsThisHandler(t *testing.T) {
@@ -66,7 +69,7 @@ func TestProviderGuideShowsThisHandler(t *testing.T) {
 		testenv.Must(t, err)
 		return strings.Join(strings.Fields(string(text)), " ")
 	}
-	const begin = "switch receipt, err := pay("
+	const begin = "func paymentStatus("
 	_, code, _ := strings.Cut(words("../../../docs/how-to/call-a-provider.md"), begin)
 	if code, _, _ = strings.Cut(code, "```"); code == "" || !strings.Contains(words("untildone_test.go"), begin+code) {
 		t.Errorf("the guide shows %s%s", begin, code)
@@ -94,7 +97,7 @@ func TestInterceptorStoresNothingUntilAnUntilDoneCallHasAnOutcome(t *testing.T) 
 				s := p.serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 
 				s.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
-					return payAsInGuide(ctx, pay, "order-7")
+					return payAsInGuide(ctx, pay)
 				}
 				if a := s.call("k", "500"); a.status.Code() != codes.Unavailable {
 					t.Errorf("got %v after a panic, want Unavailable", a.status)
@@ -106,7 +109,7 @@ func TestInterceptorStoresNothingUntilAnUntilDoneCallHasAnOutcome(t *testing.T) 
 				s.call("k", "500").wantProblem(t, codes.Aborted, idemgrpc.InProgress, true)
 
 				s.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
-					return payAsInGuide(ctx, pay, "order-7")
+					return payAsInGuide(ctx, pay)
 				}
 				for _, key := range []string{"k", "k", "another tab"} {
 					if a := s.call(key, "500"); a.status.Code() != want || runs.Load() != 3 {
@@ -126,7 +129,7 @@ func payThroughGRPC(ctx context.Context, pay payFunc) (string, error) {
 	}
 	server := grpc.NewServer()
 	pb.RegisterTestServiceServer(server, &service{handle: func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
-		return payAsInGuide(ctx, pay, "order-7")
+		return payAsInGuide(ctx, pay)
 	}})
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()

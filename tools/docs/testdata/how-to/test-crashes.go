@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 )
@@ -31,5 +33,22 @@ var (
 	build            func(*idemtest.Process) idemtest.Call
 	openTestDatabase func(*testing.T) (*sql.DB, *idemsql.Store)
 	routes           func(driver.Driver, http.HandlerFunc) (http.Handler, error)
-	newRequest       func(ctx context.Context, customer, key string, amount int) *http.Request
+	newRequest       func(ctx context.Context, details ...any) *http.Request
+	withUnpaidOrder  func(*sql.DB) idemtest.Option
+	paidIfCharged    func(context.Context, *sql.DB) idemtest.Option
+	refund           func(http.ResponseWriter, *http.Request) error
 )
+
+type (
+	Order   struct{}
+	Receipt struct{ ID string }
+)
+
+type shop struct {
+	db       *sql.DB
+	provider func(context.Context, string, Order) (Receipt, error)
+	payments *idem.Operation
+}
+
+func (*shop) setUp(driver.Driver, ...idem.OperationOption)
+func (*shop) postPayment(http.ResponseWriter, *http.Request)
