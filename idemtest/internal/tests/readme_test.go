@@ -332,7 +332,7 @@ func TestReadmesLateRetryWaitsForItsOutcomeInsteadOfChargingAgain(t *testing.T) 
 
 		payments, err := paymentsAsInReadme(store)
 		testenv.Must(t, err)
-		testenv.Must(t, payments.Resolve(ctx, "charge-"+order.ID, idem.Succeeded(Receipt{ID: "ch-1"}), idem.WithScope(order.Customer)))
+		testenv.Must(t, payments.Resolve(ctx, order.ID, idem.Succeeded(Receipt{ID: "ch-1"}), idem.WithScope("charge")))
 		receipt, err := chargeOnce(ctx, order)
 		if err != nil || receipt.ID != "ch-1" || charges.Load() != 1 {
 			t.Errorf("got %v, %v after %d charges; want the recorded receipt after 1", receipt, err, charges.Load())
