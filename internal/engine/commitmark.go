@@ -60,8 +60,8 @@ func (r *Run) findEarlierCommit(ctx context.Context) (runResult, error) {
 // endWithoutResult completes a key that another run committed. That run left no result, so
 // duplicates learn only that it committed.
 func (r *Run) endWithoutResult(ctx context.Context) runResult {
-	r.Task.Notify(ctx, Notice{LogOnly: warningCommittedWithoutResult, Fence: r.Fence, Err: ErrCommittedWithoutResult})
-	return runResult{ending: Resolved, outcome: r.Task.EncodeCommit(r.Key)}
+	r.Reporter.Notify(ctx, Notice{LogOnly: warningCommittedWithoutResult, Fence: r.Fence, Err: ErrCommittedWithoutResult})
+	return runResult{ending: Resolved, outcome: r.Origin.EncodeCommit(r.Key)}
 }
 
 // followsEnlistedCommit is findEarlierCommit for an ExactlyOnce call. While a program switches an
@@ -78,7 +78,7 @@ func (e *Engine) followsEnlistedCommit(tx context.Context, c *Call, token driver
 	mark := enlist.Mark{Key: c.Key, Generation: granted.Generation, Token: token, Format: RecordFormat}
 	committed, err := e.commitMarks.IsCommittedInTx(tx, mark)
 	if committed {
-		c.Task.Notify(tx, Notice{LogOnly: warningCommittedWithoutResult, Fence: granted.Fence, Err: ErrCommittedWithoutResult})
+		c.Reporter.Notify(tx, Notice{LogOnly: warningCommittedWithoutResult, Fence: granted.Fence, Err: ErrCommittedWithoutResult})
 	}
 	return committed, err
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // Problem describes why a call has no result. The engine can't import package idem's error types,
-// so [Task.Error] converts it for the caller.
+// so [Reporter.Error] converts it for the caller.
 type Problem struct { //nolint:errname // Execute turns it into another error
 	Reason     Reason
 	Detail     string

@@ -68,5 +68,5 @@ func (t *Tracker) CommitMayHaveExpired(p Path, claim *engine.Run) bool {
 func (p Path) RefuseExpiredCommit() error {
 	p.Run.RefuseStep()
 	detail := fmt.Sprintf("cannot tell whether step %q committed, because its record may have expired; check your tables", p.displayName())
-	return p.Run.Task.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, IsManual: true, Detail: detail})
+	return p.Run.Reporter.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: true, IsManual: true, Detail: detail})
 }
