@@ -39,6 +39,7 @@ type payment struct {
 	requested     []int // the amount of each call
 	acceptedCents int   // the amount of the first job for which Later returned nil
 	hasLeft       bool  // the client canceled its call in this round
+	wasPending    bool  // a caller received ErrPending
 
 	givenUp   bool // Resume has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
@@ -198,6 +199,7 @@ func (p *payment) call(ctx context.Context, s *service, cents int) {
 	got, err := s.pay(ctx, order{p.id, cents})
 	p.notef("a call with %d cents returned %d, %v", cents, got, err)
 	p.requested = append(p.requested, cents)
+	p.wasPending = p.wasPending || errors.Is(err, idem.ErrPending)
 	if errors.Is(err, idem.ErrMismatch) && slices.Min(p.requested) == slices.Max(p.requested) {
 		p.breaks("a retry was rejected, although every call had the same amount")
 	}
@@ -257,6 +259,7 @@ func (p *payment) check(ctx context.Context, s *service) (broken []string) {
 		"a step had its effect again, or on another path": len(charges) > 1 || len(orders) > 1,
 		"the steps had different inputs":                  len(charges) == 1 && len(orders) == 1 && charges[0] != orders[0],
 		"Resume has lost a charged payment":               mustEnd && record.State != driver.StateCompleted,
+		"a pending call never ended":                      p.wasPending && !p.reopened && record.State != driver.StateCompleted,
 		"an accepted job never ended":                     p.acceptedCents != 0 && record.State != driver.StateCompleted,
 		"a job paid an amount that wasn't accepted":       p.acceptedCents != 0 && len(charges) > 0 && charges[0] != p.acceptedCents,
 	} {

@@ -34,6 +34,7 @@ var setups = [...]struct {
 	guarantee                    idem.Guarantee
 	resumable, reconciles, holds bool
 	lacksFingerprint, isJob      bool
+	untilDone                    bool
 }{
 	{guarantee: idem.AtLeastOnce},
 	{guarantee: idem.AtMostOnce},
@@ -44,6 +45,7 @@ var setups = [...]struct {
 	{guarantee: idem.AtLeastOnce, resumable: true},
 	{guarantee: idem.AtMostOnce, resumable: true, reconciles: true},
 	{guarantee: idem.AtLeastOnce, resumable: true, isJob: true},
+	{guarantee: idem.AtLeastOnce, resumable: true, untilDone: true},
 }
 
 var payScope = idem.WithScope("pay")
@@ -261,7 +263,10 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 		return &service{Operation: op, enqueue: enqueue}
 	}
 
-	if setup.resumable {
+	switch {
+	case setup.untilDone:
+		protection = append(protection, idem.UntilDone())
+	case setup.resumable:
 		protection = append(protection, idem.Resumable())
 	}
 	pay, err := idem.Wrap(op, "pay", key, run, append(protection, idem.WithoutFingerprint())...)

@@ -1,0 +1,46 @@
+package tests_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+func TestWriteErrorAsksForARetryUnlessNoneCanHelp(t *testing.T) {
+	t.Parallel()
+	const private = "card 4242"
+	because := func(reason error) error { return &idem.Error{Reason: reason, Detail: private} }
+	for want, err := range map[string]error{
+		"503 pending 8":              &idem.Error{Reason: idem.ErrPending, RetryAfter: 8 * time.Second, Detail: private},
+		"503 in_progress 1":          because(idem.ErrInProgress),
+		"503 store_unavailable 1":    fmt.Errorf("pay: %w", because(idem.ErrStore)),
+		"503 outcome_unknown 60":     &idem.Error{Reason: idem.ErrOutcomeUnknown, Final: true},
+		"503 response_omitted 60":    because(idem.ErrResultOmitted),
+		"503 response_unreadable 60": because(idem.ErrUnreadable),
+		"503 key_expired 60":         because(idem.ErrKeyExpired),
+		"503 misconfigured 60":       because(idem.ErrConfig),
+		"503 interrupted 1":          errors.New(private),
+		"400 key_invalid ":           because(idem.ErrInvalidKey),
+		"422 key_reused ":            because(idem.ErrMismatch),
+		"500 failed ":                &idem.ReplayedError{Message: private},
+	} {
+		w := httptest.NewRecorder()
+		idemhttp.WriteError(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/pay", http.NoBody), err)
+
+		var problem idemhttp.Problem
+		testenv.Must(t, json.Unmarshal(w.Body.Bytes(), &problem))
+		got := fmt.Sprintf("%d %s %s", w.Code, problem.Code, w.Header().Get("Retry-After"))
+		if got != want || strings.Contains(w.Body.String(), private) {
+			t.Errorf("%v: got %q with the body %s, want %q without the error's message", err, got, w.Body, want)
+		}
+	}
+}
