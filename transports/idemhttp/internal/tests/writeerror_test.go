@@ -1,6 +1,7 @@
 package tests_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -42,5 +44,32 @@ func TestWriteErrorAsksForARetryUnlessNoneCanHelp(t *testing.T) {
 		if got != want || strings.Contains(w.Body.String(), private) {
 			t.Errorf("%v: got %q with the body %s, want %q without the error's message", err, got, w.Body, want)
 		}
+	}
+}
+
+func TestMiddlewareReportsANestedPendingCallAndStoresNothing(t *testing.T) {
+	t.Parallel()
+	store, reply := stores.Memory(t), errors.New("no reply")
+	pay, err := idem.Wrap(stores.Operation(t, "payments", store, idem.AtLeastOnce), "charge", idem.KeyOf(func(id string) string { return id }),
+		func(context.Context, string) (bool, error) { return true, reply }, idem.UntilDone())
+	testenv.Must(t, err)
+	protect, err := idemhttp.New(stores.Operation(t, "requests", store, idem.AtLeastOnce), idemhttp.WithoutPrincipal(), idemhttp.WithLogger(quiet))
+	testenv.Must(t, err)
+	handler := protect(idemhttp.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) error {
+		return idem.Permanent(testenv.ErrorOf(pay(r.Context(), "order-7")))
+	}))
+	send := func() *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/pay", http.NoBody)
+		r.Header.Set("Idempotency-Key", "k")
+		handler.ServeHTTP(w, r)
+		return w
+	}
+
+	if w := send(); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" || !strings.Contains(w.Body.String(), `"pending"`) {
+		t.Errorf("got %d %s, want 503 pending with Retry-After", w.Code, w.Body)
+	}
+	reply = nil
+	if w := send(); w.Code != http.StatusOK {
+		t.Errorf("got %d %s for the retry, want 200", w.Code, w.Body)
 	}
 }
