@@ -49,6 +49,7 @@ func TestCallersGetTheResultThatAUserHasRecorded(t *testing.T) {
 	t.Parallel()
 	op, d := payments(t)
 	lose(t, op, "lost")
+	pay(t, op, "paid", nil)
 	log := new(records)
 	s := open(t, d, console.WithActions(ann), console.WithLogger(log.logger()))
 	question := s.post(lostChange, s.get(lostRecord).form("action", "succeeded", "result", `"receipt 7"`, "why", "the bank says so"))

@@ -12,6 +12,7 @@ import (
 const (
 	unsentJobDeletedMessageKey = "forget-unsent"
 	continuedMessageKey        = "continued"
+	needsClientMessageKey      = "needs-client"
 )
 
 const stepRecordedMessage = "Step recorded. If the call's outcome is unknown, it stays stopped until you continue it below."
@@ -27,6 +28,7 @@ var successMessageByAction = map[string]string{
 	actionStepSucceeded:        stepRecordedMessage,
 	actionStepFailed:           stepRecordedMessage,
 	continuedMessageKey:        "The call continues when Resume picks it up or a client retries. Reload this page to see how it ends.",
+	needsClientMessageKey:      admin.ClientMustRetry,
 	unsentJobDeletedMessageKey: "Deleted the job and its input. The job will never run again.",
 	actionRetry:                "The job is now due and will run when Resume picks it up.",
 	actionRetryAll:             "All of this handler's waiting jobs are now due and will run when Resume picks them up.",
@@ -38,6 +40,9 @@ func doneQuery(f changeForm, before, after *admin.Record) string {
 	message := f.Action
 	if f.Action == actionNotRun && before.HasProgress() {
 		message = continuedMessageKey
+		if before.NeedsClient() {
+			message = needsClientMessageKey
+		}
 	}
 	query := url.Values{"done": {message}}
 

@@ -84,8 +84,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 }
 
 func (h *handler) findInterruptedSteps(ctx context.Context, page *recordData, isRequested bool) (err error) {
-	maybeSaga := page.Record.HasProgress() || page.Record.Input != nil
-	if !page.Record.Status.Open() || !isRequested && !maybeSaga {
+	if !page.Record.Status.Open() || !isRequested && !page.Record.MayBeSaga() {
 		return nil
 	}
 	if !isRequested {

@@ -181,7 +181,7 @@ func TestOperatorRecordsTheResultOfACommitBeforeOrAfterARetry(t *testing.T) {
 	for _, wasRetried := range []bool{false, true} {
 		s := newEnlistingService(t)
 		s.failAfterCommit()
-		args := []string{"resolve", "--succeeded", `"receipt 7"`}
+		args := []string{"resolve", "--succeeded", `"receipt 7"`, "--no-check"}
 		if wasRetried {
 			s.wantOmittedResult()
 			if got := s.change(args...); !strings.Contains(got.stderr, "transaction committed") || !strings.Contains(got.stderr, "add --replace") {

@@ -35,7 +35,7 @@ func TestFenceOfTheLogSelectsTheRecordAmongTenants(t *testing.T) {
 			t.Errorf("got %+v, want the record of %s", got, tenant)
 		}
 
-		wantChange(t, address, exitDone, "Outcome recorded", "resolve", "1001", "--operation", "payments", "--fence", fence, "--succeeded", "7")
+		wantChange(t, address, exitDone, "Outcome recorded", "resolve", "1001", "--operation", "payments", "--fence", fence, "--succeeded", "7", "--no-check")
 		if record, _, err := payments.Inspect(t.Context(), "1001", idem.WithScope(tenant)); err != nil || !record.Recorded {
 			t.Errorf("%s: got %+v and %v, want an outcome", tenant, record, err)
 		}

@@ -19,12 +19,12 @@ var ownDecline = edit{"ErrDeclined", `ErrDeclined = errors.New("declined")`, "Er
 var editsByService = map[string][]edit{
 	"step": {
 		ownDecline,
-		{"referenceOf", "return u.StepKey(payoutPurpose)", `return u.StepKey(payoutPurpose, "pay")`},
+		{"Step", `payStep    string`, `payStep = "pay"`},
 	},
 	"saga": {
 		ownDecline,
 		{"payoutFunc", `payoutFunc = "pay out"`, `payoutFunc = ""`},
-		{"referenceOf", "return u.StepKey(payoutPurpose)", "return u.Key"},
+		{"referenceOf", "return u.StepKey(payoutPurpose, step...)", "return u.Key"},
 	},
 	"http": {
 		{"payoutFunc", `payoutFunc = "pay out"`, `payoutFunc = "POST /accounts/{id}/payouts"`},

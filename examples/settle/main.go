@@ -11,7 +11,9 @@ import (
 	"context"
 	"log"
 	"strings"
+	"time"
 
+	"github.com/idem-go/idem"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 )
 
@@ -24,6 +26,9 @@ func main() {
 	log.Print(counts)
 }
 
+// rerunWindow would be about 23 hours in a real service.
+const rerunWindow = 10 * time.Millisecond
+
 // run settles two payouts that went through. It leaves a third, which isn't in the export, because
 // its request may still be in flight.
 func run(ctx context.Context) (map[string]int, error) {
@@ -32,15 +37,18 @@ func run(ctx context.Context) (map[string]int, error) {
 		return nil, err
 	}
 	bank, rows := new(provider), new(table)
-	s, err := newService(store, bank, rows)
+	s, err := newResumableService(store, bank, rows, rerunWindow)
 	if err != nil {
 		return nil, err
 	}
 
 	for tenant, outage := range map[string]outage{"acme": losesResponses, "globex": losesResponses, "initech": losesRequests} {
 		bank.setOutage(outage)
-		if _, err := s.payOut(ctx, Payout{Tenant: tenant, Key: "po-1", Cents: 500}); err != nil {
-			log.Printf("%s's payout failed: %v", tenant, err)
+		payout := Payout{Tenant: tenant, Key: "po-1", Cents: 500}
+		_, _ = s.payOut(ctx, payout) // it times out
+		time.Sleep(rerunWindow)
+		if _, err := s.payOut(ctx, payout); err != nil {
+			log.Printf("%s's retry came too late: %v", tenant, err)
 		}
 	}
 
@@ -48,6 +56,15 @@ func run(ctx context.Context) (map[string]int, error) {
 	if err != nil {
 		return nil, err
 	}
-	settler := Settler{Payouts: s.payouts, CreatedAt: rows.createdAt, UpdateRow: rows.updateRow, Apply: true}
-	return settler.Settle(ctx, export)
+	settler := Settler{Payouts: s.payouts, Step: payStep, CreatedAt: firstRunOf, Apply: true}
+	counts, err := settler.Settle(ctx, export)
+	if err != nil {
+		return nil, err
+	}
+
+	bank.setOutage(noOutage)
+	return counts, s.payouts.ResumeOnce(ctx) // your service's Resume does this, which saves the payments
 }
+
+// firstRunOf is right only for an operation that never had a reconciler; see [Settler].
+func firstRunOf(_ context.Context, u idem.UnknownOutcome) (time.Time, error) { return u.ClaimedAt, nil }

@@ -59,6 +59,37 @@ func newServiceUnder(g idem.Guarantee, store driver.Driver, bank *provider, rows
 	return &service{payouts: payouts, payOut: payOut}, err
 }
 
+// payStep is the step in which newResumableService pays.
+const payStep = "pay"
+
+// newResumableService pays in a step and then saves the payment, and Resume finishes its calls.
+func newResumableService(store driver.Driver, bank *provider, rows *table, window time.Duration) (*service, error) {
+	payouts, err := idem.New("payouts", store, idem.AtLeastOnce, idem.WithRerunWindow(window), idem.WithRetention(idem.RetainForever),
+		idem.ReplayableSentinel("declined", ErrDeclined), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	if err != nil {
+		return nil, err
+	}
+
+	key := idem.KeyOf(func(p Payout) string { return idem.JoinKey(p.Tenant, p.Key) })
+	payOut, err := idem.Wrap(payouts, payoutFunc, key, func(ctx context.Context, p Payout) (string, error) {
+		attempt, _ := idem.FromContext(ctx)
+		id, err := idem.Step(ctx, payStep, func(ctx context.Context) (string, error) {
+			attempt, _ := idem.FromContext(ctx)
+			payment, err := bank.pay(attempt.StepKey(payoutPurpose), p.Cents)
+			if payment.Status == statusDeclined {
+				return "", ErrDeclined
+			}
+			return payment.ID, err
+		})
+		if err != nil {
+			return "", err
+		}
+		rows.save(Payment{Reference: attempt.StepKey(payoutPurpose, payStep), ID: id, Status: statusPaid})
+		return id, nil
+	}, idem.UntilDone(), idem.WithInputFingerprint())
+	return &service{payouts: payouts, payOut: payOut}, err
+}
+
 // table stands in for the service's own table of payouts.
 type table struct {
 	byReference   sync.Map // of Payment

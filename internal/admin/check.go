@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,11 @@ func (doubtfulError) Is(target error) bool { return target == ErrDoubtful }
 // another call's result, so show only ErrUnlike to someone who may not see results.
 const ErrUnlike = doubtfulError("the result is unlike the recent ones, and callers may receive an error or zero values")
 
-const errEmptyResult = doubtfulError("callers would receive an empty result, such as a payment without an ID; enter the real result, " +
-	"or null if the function returns none")
+const (
+	errEmptyResult = doubtfulError("callers would receive an empty result, such as a payment without an ID; enter the real result")
+	errNoSample    = doubtfulError("no other result of this function was found to compare yours with, so a misspelled field " +
+		"or a wrong type would go unnoticed; compare it with the function's result type")
+)
 
 const noResultTypeName = "struct{}"
 
@@ -57,8 +61,9 @@ func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error
 	case f.isResponse:
 		err = doubtfulError("neither the key's scope nor any other record shows that it belongs to an HTTP request, " +
 			"and a function can't read a response")
+	case samples.encrypted && !isNull(f.result): // none of its results can be read, so this says more than errNoSample
 	default:
-		err = samples.checkShape(f.result)
+		samples.typed, err = samples.checkShape(f.result, false)
 	}
 	if err != nil {
 		return samples, err
@@ -93,41 +98,41 @@ func checkIsResponse(result []byte) error {
 }
 
 // checkShape accepts a result that resembles any of the samples, because unscoped calls of several
-// functions share a scope.
-func (s Samples) checkShape(result []byte) error {
-	hasOtherType := func(o *Outcome) bool { return o.Type != noResultTypeName }
-	hasResults := slices.ContainsFunc(s.results, hasOtherType)
+// functions share a scope. It returns that result for [outcome.TypedFromOperator], or nil if its JSON
+// is enough.
+func (s Samples) checkShape(result []byte, isStep bool) (typed []byte, _ error) {
+	hasResults := slices.ContainsFunc(s.results, func(o sample) bool { return o.Type != noResultTypeName })
 	switch {
-	case isNull(result) && (!hasResults || s.hasType(noResultTypeName)), len(s.results) > 0 && !hasResults:
-		return nil
+	case isNull(result) && s.hasType(noResultTypeName), len(s.results) > 0 && !hasResults:
+		return nil, nil
 	case s.hasType(rpcResponseTypeName) && outcome.IsEmptyJSON(result):
-		return doubtfulError("callers would receive an error or an empty message; enter the response as protojson would, " +
+		return nil, doubtfulError("callers would receive an error or an empty message; enter the response as protojson would, " +
 			"which is {} only for an empty one")
 	case s.hasType(mcpResultTypeName) && outcome.IsEmptyJSON(result) && !isNull(result): // a tool may have no output
-		return errEmptyResult
+		return nil, errEmptyResult
 	case s.hasType(rpcResponseTypeName), s.hasType(mcpResultTypeName):
-		return nil
+		return nil, nil
 	}
 
-	var difference string
-	for _, o := range slices.Backward(s.results) {
-		if o.isComparable() && hasOtherType(o) {
-			if difference = shapeDifference(result, o.Result); difference == "" && !isEmptyUnlike(result, o.Result) {
-				return nil
-			}
+	var refusal error
+	for _, o := range s.results {
+		if !o.isComparable() || o.Type == noResultTypeName {
+			continue
+		}
+		typed, err := o.match(result, isStep)
+		switch {
+		case err != nil:
+			refusal = cmp.Or(refusal, fmt.Errorf("%w, because %w", ErrUnlike, err))
+		case isEmptyResult(result):
+			return nil, errEmptyResult
+		default:
+			return typed, nil
 		}
 	}
-	switch {
-	case difference != "":
-		return fmt.Errorf("%w, because %s", ErrUnlike, difference)
-	case outcome.IsEmptyJSON(result):
-		return errEmptyResult
+	if !isNull(result) && isEmptyResult(result) {
+		refusal = cmp.Or[error](refusal, errEmptyResult)
 	}
-	return nil
-}
-
-func isEmptyUnlike(result, sample []byte) bool {
-	return outcome.IsEmptyJSON(result) && !outcome.IsEmptyJSON(sample)
+	return nil, cmp.Or[error](refusal, errNoSample)
 }
 
 func (s Samples) checkPlaintext(result []byte) error {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/driverkit/traits"
 )
@@ -76,17 +75,4 @@ func (r Record) ExplainCommit() string {
 			"the result, or " + OmittedResult + " if none was stored"
 	}
 	return ""
-}
-
-// CheckFinding returns [ErrCommitted] if f claims that the function didn't run even though r's
-// transaction committed.
-func (r Record) CheckFinding(f Finding) error { return r.checkAction(f.action) }
-
-func (r Record) checkAction(action driver.ResolveAction) error {
-	// While the mark exists, the next call would only end the key again, and a stored result would
-	// be lost. Once the mark is purged, that call would repeat the writes.
-	if action == driver.ResolveNotRun && r.Committed() {
-		return ErrCommitted
-	}
-	return nil
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"math"
+	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/vmihailenco/msgpack/v5/msgpcode"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 // maxMsgpackDepth is how deeply values encoded by package codec may be nested.
@@ -25,21 +28,77 @@ const maxNestedMapKeyDepth = 3
 // msgpackToJSON writes a MessagePack value as JSON. Bytes become base64, as in encoding/json, so
 // that a program can read the JSON into the same type.
 type msgpackToJSON struct {
+	data       []byte
+	in         *bytes.Reader // what dec has left of data
 	dec        *msgpack.Decoder
 	out        bytes.Buffer
 	path       []string // the indexes and keys that lead to the current value
 	textFields []Text
+	types      storedTypes // nil unless the caller needs them
 
 	keyDepth int // how many map keys the value is inside
 }
 
-func fromMessagePack(data []byte) (json.RawMessage, []Text, error) {
+func newMsgpackToJSON(data []byte) *msgpackToJSON {
 	in := bytes.NewReader(data)
-	t := &msgpackToJSON{dec: msgpack.NewDecoder(in)}
+	return &msgpackToJSON{data: data, in: in, dec: msgpack.NewDecoder(in)}
+}
+
+// storedTypes holds what MessagePack tells about a value's parts but JSON doesn't. That's which of
+// them are integers or times, and the exact type of those that package codec tagged. Its keys come
+// from [pathKey].
+type storedTypes map[string]reflect.Type
+
+func pathKey(path []string) string { return identity.JoinParts(path...) }
+
+// typesIn returns nil unless the stored result is in MessagePack.
+func typesIn(stored []byte) storedTypes {
+	o, err := parseOutcome(stored)
+	if err != nil || o.Codec != "msgpack" {
+		return nil
+	}
+	t := newMsgpackToJSON(o.Payload)
+	t.types = storedTypes{}
+	_ = t.writeValue() // a result that can't be shown isn't compared either
+	return t.types
+}
+
+func (t *msgpackToJSON) noteType(v any) {
+	if t.types != nil {
+		t.types[pathKey(t.path)] = reflect.TypeOf(v)
+	}
+}
+
+func (t *msgpackToJSON) unread() []byte { return t.data[len(t.data)-t.in.Len():] }
+
+// typeTagPrefix begins a value in an interface whose type package codec had to store. One byte for
+// that type and then the value follow it.
+var typeTagPrefix = []byte{msgpcode.FixedArrayLow + 2, msgpcode.FixExt1, 2}
+
+// writeTagged writes a value without its type tag.
+func (t *msgpackToJSON) writeTagged() error {
+	whole := t.unread()
+	if _, err := t.in.Seek(int64(len(typeTagPrefix)+1), io.SeekCurrent); err != nil {
+		return err
+	}
+	if bytes.HasPrefix(t.unread(), typeTagPrefix) { // this wouldn't count toward the depth
+		return errors.New("a MessagePack value has two type tags")
+	}
+	if err := t.writeValue(); err != nil || t.types == nil {
+		return err
+	}
+	var value any
+	err := codec.MessagePack().Decode(whole[:len(whole)-t.in.Len()], &value)
+	t.noteType(value)
+	return err
+}
+
+func fromMessagePack(data []byte) (json.RawMessage, []Text, error) {
+	t := newMsgpackToJSON(data)
 	if err := t.writeValue(); err != nil {
 		return nil, nil, err
 	}
-	if in.Len() > 0 {
+	if t.in.Len() > 0 {
 		return nil, nil, errors.New("unexpected data after the MessagePack value")
 	}
 	return t.out.Bytes(), t.textFields, nil
@@ -53,6 +112,8 @@ func (t *msgpackToJSON) writeValue() error {
 	switch {
 	case err != nil:
 		return err
+	case bytes.HasPrefix(t.unread(), typeTagPrefix) && t.in.Len() > len(typeTagPrefix):
+		return t.writeTagged()
 	case msgpcode.IsFixedMap(code), code == msgpcode.Map16, code == msgpcode.Map32:
 		return t.writeObject()
 	case msgpcode.IsFixedArray(code), code == msgpcode.Array16, code == msgpcode.Array32:
@@ -81,6 +142,9 @@ func (t *msgpackToJSON) writeScalar(v any) error {
 	case float64:
 		t.writeFloat(v, 64)
 	default: // nil, a bool or an integer
+		if _, isBool := v.(bool); !isBool && v != nil {
+			t.noteType(0)
+		}
 		text, err := json.Marshal(v)
 		t.out.Write(text)
 		return err
@@ -146,7 +210,8 @@ func (t *msgpackToJSON) readMapKey() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	key := &msgpackToJSON{dec: msgpack.NewDecoder(bytes.NewReader(raw)), path: t.path, keyDepth: t.keyDepth + 1}
+	key := newMsgpackToJSON(raw)
+	key.path, key.keyDepth = t.path, t.keyDepth+1
 	if err := key.writeValue(); err != nil {
 		return "", err
 	}
@@ -167,6 +232,7 @@ func (t *msgpackToJSON) writeExtension() error {
 	text := jsonBase64String(raw)
 	if codec.MessagePack().Decode(raw, &at) == nil {
 		text = jsonString(at.Format(time.RFC3339Nano))
+		t.noteType(at)
 	}
 	_, err = t.out.Write(text)
 	return err

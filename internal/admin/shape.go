@@ -1,97 +1,274 @@
 package admin
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
+
+	"github.com/idem-go/idem/codec"
 )
 
-// shapeDifference describes how an operator's JSON differs from a sample in its kinds and field
-// names, or returns "" if it doesn't. It quotes none of the sample's values, but its field names
-// can be another customer's data too; see [ErrUnlike].
-func shapeDifference(entered, sample []byte) string {
-	var got, want any
-	if json.Unmarshal(entered, &got) != nil || json.Unmarshal(sample, &want) != nil {
-		return "it cannot be compared"
+// match returns an error unless an operator's JSON has the sample's kinds and field names. The error
+// quotes none of the sample's values, but its field names can be another customer's data too; see
+// [ErrUnlike].
+//
+// JSON loses the types of values in an interface, so if the sample has any such types, match also
+// returns the result with those types, in MessagePack.
+func (s sample) match(entered []byte, isStep bool) (typed []byte, err error) {
+	got, gotErr := parseJSON(entered)
+	want, wantErr := parseJSON(s.Result)
+	switch {
+	case gotErr != nil || wantErr != nil:
+		return nil, errors.New("it cannot be compared")
+	case want == nil && got != nil:
+		return nil, fmt.Errorf("it is %s instead of null", kindOf(got))
 	}
-	if want == nil && got != nil {
-		return "it is " + kindOf(got) + " instead of null"
+
+	c := comparison{sample: s, allowsJSONNames: isStep}
+	value, err := c.convert(place{}, got, want)
+	if err != nil || !c.needsTypes {
+		return nil, err
 	}
-	return differenceAt("", got, want)
+	return codec.MessagePack().Append(nil, &value)
 }
 
-func differenceAt(path string, got, want any) string {
+func parseJSON(text []byte) (value any, err error) {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	err = d.Decode(&value)
+	return value, err
+}
+
+// comparison walks an operator's result alongside a sample.
+type comparison struct {
+	sample
+
+	allowsJSONNames bool // see [comparison.pairFields]
+	needsTypes      bool // a value has a type that it wouldn't have if JSON were decoded into an interface
+}
+
+// place identifies a part of a result.
+type place struct {
+	inSample []string
+	shown    string
+}
+
+func (p place) field(name string) place {
+	return place{append(slices.Clip(p.inSample), name), strings.TrimPrefix(p.shown+"."+name, ".")}
+}
+
+func (p place) item(entered, inSample int) place {
+	return place{append(slices.Clip(p.inSample), strconv.Itoa(inSample)), fmt.Sprintf("%s[%d]", p.shown, entered)}
+}
+
+func (p place) String() string {
+	if p.shown == "" {
+		return "it"
+	}
+	return "its field " + p.shown
+}
+
+// convert returns got with the types that want has.
+func (c *comparison) convert(at place, got, want any) (value any, err error) {
 	switch {
 	case want == nil: // a nil pointer says nothing about its type
-		return ""
+		return decodeAs(got, reflect.TypeFor[any]())
 	case kindOf(got) != kindOf(want):
-		return fmt.Sprintf("%s is %s instead of %s", describePath(path), kindOf(got), kindOf(want))
+		return nil, fmt.Errorf("%s is %s instead of %s", at, kindOf(got), kindOf(want))
 	}
 
 	switch want := want.(type) {
 	case map[string]any:
 		fields, _ := got.(map[string]any)
-		return fieldDifference(path, fields, want)
+		value, err = c.convertFields(at, fields, want)
 	case []any:
 		items, _ := got.([]any)
-		for i := 0; i < len(items) && len(want) > 0; i++ {
-			if difference := differenceAt(fmt.Sprintf("%s[%d]", path, i), items[i], want[0]); difference != "" {
-				return difference
-			}
-		}
+		value, err = c.convertItems(at, items, want)
+	default:
+		value, err = c.convertScalar(at, got, want)
 	}
-	return ""
+
+	stored := c.types[pathKey(at.inSample)]
+	if err != nil || stored == nil {
+		return value, err
+	}
+	c.needsTypes = true
+	switch items, isList := value.([]any); {
+	case stored == reflect.TypeFor[int](): // convertScalar also allows for a uint64
+		return value, nil
+	case stored == reflect.TypeFor[[]map[string]any]() && isList: // its elements have types of their own
+		objects := make([]map[string]any, len(items))
+		for i, item := range items {
+			objects[i], _ = item.(map[string]any)
+		}
+		return objects, nil
+	}
+	if value, err = decodeAs(got, stored); err != nil {
+		return nil, fmt.Errorf("%s doesn't fit the type %v", at, stored)
+	}
+	return value, nil
 }
 
-// fieldDifference ignores the case of names, as encoding/json does, and lets the operator leave out
-// a field that's empty in the sample too.
-func fieldDifference(path string, got, want map[string]any) string {
-	names := slices.Sorted(maps.Keys(want))
-	entered := make(map[string]any, len(got)) // by the sample's spelling
+// decodeAs converts a value from parseJSON to the type t.
+func decodeAs(got any, t reflect.Type) (any, error) {
+	text, err := json.Marshal(got)
+	if err != nil {
+		return nil, err
+	}
+	if t == reflect.TypeFor[json.RawMessage]() { // it's shown in base64, like other bytes
+		var raw []byte
+		err := json.Unmarshal(text, &raw)
+		return json.RawMessage(raw), err
+	}
+	value := reflect.New(t)
+	err = json.Unmarshal(text, value.Interface())
+	return value.Elem().Interface(), err
+}
+
+// convertScalar goes by the sample's text if its codec is JSON, which stores no types.
+func (c *comparison) convertScalar(at place, got, want any) (any, error) {
+	stored := c.types[pathKey(at.inSample)]
+	switch got := got.(type) {
+	case string:
+		wantsTime := stored == reflect.TypeFor[time.Time]() || c.types == nil && isTime(want)
+		if wantsTime && !isTime(got) {
+			return nil, fmt.Errorf("%s isn't a time in the form 2006-01-02T15:04:05Z", at)
+		}
+	case json.Number:
+		wantsInteger := stored != nil && stored.Kind() != reflect.Float32 || c.types == nil && !strings.ContainsAny(fmt.Sprint(want), ".eE")
+		if !wantsInteger {
+			return got.Float64()
+		}
+		if n, err := strconv.Atoi(got.String()); err == nil {
+			return n, nil
+		}
+		if n, err := strconv.ParseUint(got.String(), 10, 64); err == nil {
+			return n, nil
+		}
+		return nil, fmt.Errorf("%s must be an integer, without a decimal point or an exponent", at)
+	}
+	return got, nil
+}
+
+func isTime(v any) bool {
+	text, _ := v.(string)
+	_, err := time.Parse(time.RFC3339, text)
+	return err == nil
+}
+
+// convertItems compares each item with one of its own kind, because a list can hold several kinds.
+func (c *comparison) convertItems(at place, got, want []any) (any, error) {
+	if len(want) == 0 {
+		return decodeAs(got, reflect.TypeFor[any]())
+	}
+	items := make([]any, len(got))
+	for i, item := range got {
+		hasSameKind := func(other any) bool { return kindOf(other) == kindOf(item) }
+		model := i
+		if i >= len(want) || !hasSameKind(want[i]) {
+			model = max(slices.IndexFunc(want, hasSameKind), 0)
+		}
+		var err error
+		if items[i], err = c.convert(at.item(i, model), item, want[model]); err != nil {
+			return nil, err
+		}
+	}
+	return items, nil
+}
+
+// convertFields lets the operator leave out a field that's empty in the sample too.
+func (c *comparison) convertFields(at place, got, want map[string]any) (any, error) {
+	enteredAs, err := c.pairFields(at, got, want)
+	if err != nil {
+		return nil, err
+	}
+	fields := make(map[string]any, len(got))
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		entered, isGiven := enteredAs[name]
+		switch {
+		case isGiven && got[entered] != nil:
+			if fields[entered], err = c.convert(at.field(name), got[entered], want[name]); err != nil {
+				return nil, err
+			}
+		case !isEmptyValue(want[name]):
+			return nil, fmt.Errorf("%s lacks the field %q", at, name)
+		case isGiven:
+			fields[entered] = nil
+		}
+	}
+	return fields, nil
+}
+
+// pairFields maps each of the sample's field names to the operator's. A map's keys must be exact, and
+// only the type of the whole result is known, so only its names may differ in case, as encoding/json
+// allows.
+//
+// MessagePack doesn't store json tags. A step's result may still use them, if it shows that by writing
+// a name such as TransferID as transfer_id, and one more name may then differ entirely. If those aren't
+// the type's names, the step refuses the result and its call is listed again, whereas a whole call's
+// result would stay unreadable without anyone noticing.
+func (c *comparison) pairFields(at place, got, want map[string]any) (map[string]string, error) {
+	isStruct := len(at.inSample) == 0 && !strings.HasPrefix(c.Type, "map[") && c.Type != "interface {}"
+	allowsJSONNames := isStruct && c.allowsJSONNames && c.types != nil
+	missing := slices.Sorted(maps.Keys(want))
+	enteredAs := make(map[string]string, len(got))
+	var unexpected []string
+	usesJSONNames := false
+
 	for _, name := range slices.Sorted(maps.Keys(got)) {
-		i := slices.Index(names, name)
-		if i < 0 {
-			i = slices.IndexFunc(names, func(known string) bool { return strings.EqualFold(known, name) })
+		i := slices.Index(missing, name)
+		if i < 0 && isStruct {
+			i = slices.IndexFunc(missing, func(known string) bool { return strings.EqualFold(known, name) })
+		}
+		if i < 0 && allowsJSONNames {
+			i = slices.IndexFunc(missing, func(known string) bool {
+				return known != strings.ToLower(known) && strings.EqualFold(known, strings.ReplaceAll(name, "_", ""))
+			})
+			usesJSONNames = usesJSONNames || i >= 0
 		}
 		if i < 0 {
-			return fmt.Sprintf("%s has the unexpected field %q", describePath(path), name)
+			unexpected = append(unexpected, name)
+			continue
 		}
-		entered[names[i]] = got[name]
+		enteredAs[missing[i]] = name
+		missing = slices.Delete(missing, i, i+1)
 	}
 
-	for _, name := range names {
-		switch value := entered[name]; {
-		case value == nil && isEmptyValue(want[name]):
-		case value == nil:
-			return fmt.Sprintf("%s lacks the field %q", describePath(path), name)
-		default:
-			if difference := differenceAt(strings.TrimPrefix(path+"."+name, "."), value, want[name]); difference != "" {
-				return difference
-			}
-		}
+	switch {
+	case usesJSONNames && len(unexpected) == 1 && len(missing) == 1:
+		enteredAs[missing[0]] = unexpected[0]
+	case len(unexpected) > 0:
+		return nil, fmt.Errorf("%s has the unexpected field %q", at, unexpected[0])
 	}
-	return ""
-}
-
-func describePath(path string) string {
-	if path == "" {
-		return "it"
-	}
-	return "its field " + path
+	return enteredAs, nil
 }
 
 const zeroTime = "0001-01-01T00:00:00Z"
 
+// isEmptyResult reports whether every value in the JSON is zero or empty.
+func isEmptyResult(result []byte) bool {
+	value, _ := parseJSON(result)
+	return isEmptyValue(value)
+}
+
 func isEmptyValue(v any) bool {
 	switch v := v.(type) {
 	case map[string]any:
-		return !slices.ContainsFunc(slices.Collect(maps.Values(v)), func(field any) bool { return !isEmptyValue(field) })
+		return isEmptyValue(slices.Collect(maps.Values(v)))
 	case []any:
-		return len(v) == 0
+		return !slices.ContainsFunc(v, func(item any) bool { return !isEmptyValue(item) })
+	case json.Number:
+		f, err := v.Float64()
+		return err == nil && f == 0
 	}
-	return v == nil || v == false || v == 0.0 || v == "" || v == zeroTime
+	return v == nil || v == false || v == "" || v == zeroTime
 }
 
 func kindOf(v any) string {

@@ -49,9 +49,12 @@ elseif action == RESOLVE_GIVE_UP then
   rest = string.sub(raw, HEAD + 1, HEAD + fingerprint_length + owner_length)
 else
   flags = bit.bor(flags, RESOLVED)
+  local owner = string.sub(raw, HEAD + fingerprint_length + 1, HEAD + fingerprint_length + owner_length)
   -- include released.lua
   if action == RESOLVE_FORGET then
     retention = 0 -- the record expires at once; the next claim uses only its fence
+  elseif string.find(owner, '^WithRerunWindow, first run ') then
+    owner_length, rest = #owner, rest .. owner -- only its owner shows that a hold wasn't a run
   end
 end
 -- include write.lua

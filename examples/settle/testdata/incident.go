@@ -29,6 +29,7 @@ func must[T any](v T, err error) T {
 var (
 	errRefused = errors.New("refused")
 	keyOptions []idem.KeyOption
+	payStep    string
 
 	isDown   = true
 	received []Payment
@@ -116,7 +117,7 @@ func main() {
 	time.Sleep(time.Millisecond) // the export ends after the last run
 	isDown = false
 	settler := Settler{
-		Payouts: payouts, KeyOptions: keyOptions, Apply: true,
+		Payouts: payouts, Step: payStep, KeyOptions: keyOptions, Apply: true,
 		CreatedAt: func(_ context.Context, u idem.UnknownOutcome) (time.Time, error) { return u.ClaimedAt, nil },
 		UpdateRow: func(context.Context, idem.UnknownOutcome, Payment) error { return nil },
 	}

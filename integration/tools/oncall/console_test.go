@@ -117,8 +117,10 @@ func TestConsoleFindsShowsAndContinuesASagaByItsClientsKey(t *testing.T) {
 
 		record.submit("action", "not-run").want(http.StatusOK, `so they run again: ["pay"]`)
 		record.submit("action", "step-succeeded", "result", "{}").want(http.StatusUnprocessableEntity, "empty result")
-		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_0","Cents":500}`).submit().want(http.StatusOK, "Step recorded", "tr_0")
-		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_1","Cents":500}`).want(http.StatusOK, "replaces the step").submit()
+		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_0","Cents":500}`, "override", "yes").
+			submit().want(http.StatusOK, "Step recorded", "tr_0")
+		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_1","Cents":500}`, "override", "yes").
+			want(http.StatusOK, "replaces the step").submit()
 		confirmation := record.submit("action", "not-run", "replace", "").want(http.StatusOK, "continues after its finished steps")
 		if strings.Contains(confirmation.body, "so they run again") || strings.Contains(record.body, "Last error") {
 			t.Error("the pages still warn about a step that has an outcome, or show its old error")
@@ -200,12 +202,12 @@ func TestConsoleComparesAResultWithTheFunctionsOthers(t *testing.T) {
 		testenv.Must(t, testenv.ErrorOf(s.payOut(t.Context(), payout{"bob", "p8", 900})))
 
 		record := openConsole(t, store).find("p7").want(http.StatusOK, "A recent result", "tr_9")
-		for _, action := range []string{"succeeded", "step-succeeded"} {
+		for action, refusal := range map[string]string{"succeeded": `step "pay" instead`, "step-succeeded": `unexpected field "Ident"`} {
 			record.submit("action", action, "result", `{"Ident":"tr_1","Cents":500}`, "confirmed", "yes").
-				want(http.StatusUnprocessableEntity, `unexpected field "Ident"`, "record it anyway")
+				want(http.StatusUnprocessableEntity, refusal, "record it anyway")
 		}
 		record.submit("action", "response", "code", "201", "override", "yes").want(http.StatusUnprocessableEntity, "doesn't belong to an HTTP request")
-		record.submit("action", "succeeded", "result", `{"id":"tr_1","cents":500}`).want(http.StatusOK, "A recent result")
+		record.submit("action", "step-succeeded", "result", `{"id":"tr_1","cents":500}`).want(http.StatusOK, "A recent result")
 		record.submit("action", "succeeded", "result", `{"ID":"tr_1"}`, "override", "yes").submit().want(http.StatusOK, "Result recorded", "By an operator")
 	})
 }
@@ -266,7 +268,8 @@ func TestConsoleSettlesAStepWhoseNameWasCutFromALongKey(t *testing.T) {
 	wantError(t, testenv.ErrorOf(s.payOut(t.Context(), long)), errTimeout, "")
 
 	record := openConsole(t, store).find(long.key()).want(http.StatusOK, `<input name="step"`)
-	record.submit("action", "step-succeeded", "step", "pay", "result", `{"ID":"tr_1","Cents":500}`).submit().want(http.StatusOK, "Step recorded")
+	record.submit("action", "step-succeeded", "step", "pay", "result", `{"ID":"tr_1","Cents":500}`, "override", "yes").
+		submit().want(http.StatusOK, "Step recorded")
 	testenv.Must(t, testenv.ErrorOf(s.payOut(t.Context(), long)))
 	s.wantEffects("reserve", "pay", "book tr_1")
 }

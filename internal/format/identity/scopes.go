@@ -22,3 +22,10 @@ func CallerScopes(scopes []string, firstIsName bool) []string {
 	}
 	return scopes
 }
+
+// MayHaveScopes reports whether a stored scope has any scopes within its key space. It's also true
+// for one that's long enough to have been shortened.
+func MayHaveScopes(stored string) bool {
+	parts, _ := SplitParts(stored)
+	return len(parts) > 1 || len(stored) >= maxUnhashedLength
+}

@@ -62,9 +62,8 @@ func decodeAdminStruct(members map[string]json.RawMessage, v reflect.Value) bool
 func decodeAdminMap(members map[string]json.RawMessage, v reflect.Value) bool {
 	v.Set(reflect.MakeMap(v.Type()))
 	for name, data := range members {
-		key := reflect.New(v.Type().Key()).Elem()
-		quoted, err := json.Marshal(name)
-		if err != nil || !decodeAdminJSON(quoted, key) && !decodeAdminJSON([]byte(name), key) {
+		key, ok := decodeAdminKey(name, v.Type().Key())
+		if !ok {
 			return false
 		}
 
@@ -75,6 +74,12 @@ func decodeAdminMap(members map[string]json.RawMessage, v reflect.Value) bool {
 		v.SetMapIndex(key, value)
 	}
 	return true
+}
+
+func decodeAdminKey(name string, t reflect.Type) (reflect.Value, bool) {
+	key := reflect.New(t).Elem()
+	quoted, err := json.Marshal(name)
+	return key, err == nil && (decodeAdminJSON(quoted, key) || decodeAdminJSON([]byte(name), key))
 }
 
 func decodeAdminList(elements []json.RawMessage, v reflect.Value) bool {

@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/format/outcome"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+)
+
+// Review is what an operator should see before they confirm a finding.
+type Review[F any] struct {
+	Finding  F        // the finding to record, whose result now has the types of the function's others
+	Sample   *Outcome // a recent result to compare with, or nil; it's also set along with an error
+	Warnings []string
+
+	FailsRequest bool // Warnings includes [FailedRequestWarning]
+}
+
+// Audience says whether anyone sees a [Review] before its finding is recorded.
+type Audience bool
+
+// Without an audience, a review skips the searches that could only add a warning.
+const (
+	Attended   Audience = true
+	Unattended Audience = false
+)
+
+// Review makes all the checks that precede [Store.Resolve] and [Store.Correct]. r comes from
+// [Store.Show]. The error wraps [ErrCommitted], [ErrWrongKind], or [ErrDoubtful], or is the store's.
+func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audience) (review Review[Finding], err error) {
+	if f.action == driver.ResolveNotRun && r.Committed() { // package resolve refuses it too, but only after the prompt
+		return review, ErrCommitted
+	}
+	if f.Ends() && !f.unchecked && !f.isResponse {
+		if err := s.checkSkipsNoSteps(ctx, r); err != nil {
+			return review, err
+		}
+	}
+	samples, err := s.Check(ctx, r, f)
+	review.Sample = samples.Recent()
+	if err != nil {
+		return review, err
+	}
+	if samples.typed != nil {
+		f.outcome = outcome.TypedFromOperator(f.result, samples.typed)
+	}
+	review.Finding = f
+
+	if f.action == driver.ResolveNotRun && audience == Attended && r.MayBeSaga() {
+		names, err := s.InterruptedSteps(ctx, r)
+		if err != nil && !errors.Is(err, ErrUnsupported) {
+			return review, err
+		}
+		if len(names) > 0 {
+			review.Warnings = append(review.Warnings, fmt.Sprintf(interruptedWarningFormat, names))
+		}
+	}
+	review.FailsRequest = f.isFailure && (audience == Attended || !f.unchecked) && s.IsRequest(ctx, r)
+	review.Warnings = append(review.Warnings, r.Warnings(f, review.FailsRequest)...)
+	return review, nil
+}
+
+// ReviewStep is like [Store.Review] for [Store.ResolveStep].
+func (s *Store) ReviewStep(ctx context.Context, r *Record, f StepFinding) (Review[StepFinding], error) {
+	samples, err := s.CheckStep(ctx, r, f)
+	// A misspelled step has no samples either, and no override would help with that.
+	if errors.Is(err, errNoSample) {
+		isSame := func(stored []byte) bool { return bytes.Equal(stored, f.outcome) }
+		found := steprecord.Settlement{Call: r.raw, Name: f.name, Replace: f.Replace, IsSame: isSame}
+		err = cmp.Or(refusalOf(found.Check(ctx, s.driver)), err)
+	}
+	if samples.typed != nil {
+		f.outcome = outcome.TypedFromOperator(f.result, samples.typed)
+	}
+	return Review[StepFinding]{Finding: f, Sample: samples.Recent()}, err
+}
+
+// SkipsStepsError is an [ErrDoubtful] for an outcome that would end a resumable call, although the
+// call can continue from one of its steps.
+type SkipsStepsError struct {
+	Step      string
+	IsSettled bool // an operator already recorded the step
+}
+
+func (e *SkipsStepsError) Error() string {
+	const harm = "an outcome for the whole call would skip the rest of its function, such as saving the order; "
+	if e.IsSettled {
+		return fmt.Sprintf(harm+"step %q already has an outcome, so continue the call instead", e.Step)
+	}
+	return fmt.Sprintf(harm+"record the outcome of step %q instead, and then continue the call", e.Step)
+}
+
+// Is matches [ErrDoubtful].
+func (*SkipsStepsError) Is(target error) bool { return target == ErrDoubtful }
+
+func (s *Store) checkSkipsNoSteps(ctx context.Context, r *Record) error {
+	if r.Input == nil || !r.Status.Open() {
+		return nil
+	}
+	name, err := steprecord.Settleable(ctx, s.driver, &r.raw)
+	switch {
+	case errors.Is(err, ErrUnsupported):
+		return nil
+	case err != nil:
+		return err
+	case name != "":
+		return &SkipsStepsError{Step: name}
+	case r.hasJustSettledStep():
+		return &SkipsStepsError{Step: r.SettledStep.Name, IsSettled: true}
+	}
+	return nil
+}
+
+// hasJustSettledStep reports whether an operator recorded the last step after the call's last run.
+func (r Record) hasJustSettledStep() bool {
+	return r.SettledStep != nil && !r.raw.ClaimedAt.After(r.Steps[len(r.Steps)-1].CompletedAt)
+}
+
+// MayBeSaga reports whether the call has no outcome, and is worth a search for interrupted steps.
+func (r Record) MayBeSaga() bool { return r.HasProgress() || r.Status.Open() && r.Input != nil }
+
+// NeedsClient reports whether only a client's retry can continue the call, because it has no input
+// for Resume.
+func (r Record) NeedsClient() bool { return r.Input == nil && r.Function() == "" }

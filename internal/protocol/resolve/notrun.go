@@ -1,0 +1,58 @@
+package resolve
+
+import (
+	"context"
+	"errors"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/enlist"
+	"github.com/idem-go/idem/internal/driverkit/traits"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+)
+
+// ErrCommitted is the cause of the problem if "not run" contradicts the key's own transaction.
+var ErrCommitted = errors.New("the key's transaction committed, so it cannot be recorded as not run; " +
+	"look up what it wrote, and record that outcome (after Operation.Forget, a retry would repeat the writes)")
+
+// checkNotCommitted refuses "not run" after an enlisted transaction committed. While the commit mark
+// exists, the next call would only end the key again, and a stored result would be lost. Once the mark
+// is purged, that call would repeat the writes.
+func (t *Target) checkNotCommitted(ctx context.Context, rec *driver.Record, from driver.State) error {
+	if from == driver.StateCompleted && t.Format.IsOnlyCommitted(t.Key, rec.Outcome) {
+		return misuse(ErrCommitted)
+	}
+	marks := traits.Of(t.Driver).CommitMarks
+	if marks == nil || rec.State == 0 || rec.LeaseLeft > 0 { // the store refuses the last two by itself
+		return nil
+	}
+
+	switch committed, err := marks.IsVisible(ctx, enlist.Mark{Key: t.Key, Generation: rec.Generation}); {
+	case err != nil:
+		return engine.StoreProblem(ctx, err)
+	case committed:
+		return misuse(ErrCommitted)
+	}
+	return nil
+}
+
+// needsHold reports whether p has to go through [engine.Engine.PrepareOverdue].
+//
+// Besides an overdue record, that's so for a call that continues from a settled step. Its rerun
+// window may have ended although its record doesn't show that, as while it's unfinished, and it would
+// then stop again. Settling the step accounted for all of its runs, so one more is safe.
+func (t *Target) needsHold(ctx context.Context, rec *driver.Record, p driver.ResolveParams) (bool, error) {
+	if _, canResolve := driver.As[driver.Resolver](t.Driver); !canResolve {
+		return false, nil
+	}
+	if !rec.UnknownSince.IsZero() {
+		return true, nil
+	}
+
+	mayHaveWindow := rec.Guarantee == driver.AtLeastOnce && t.Caps.Guarantees.Has(driver.AtMostOnce)
+	isIdle := rec.LeaseLeft == 0 && rec.State != driver.StateCompleted && rec.State != driver.StateExpired
+	if p.Action != driver.ResolveNotRun || !mayHaveWindow || !isIdle || !p.AppliesTo(rec.State) || !t.driverCanCorrect() {
+		return false, nil
+	}
+	return steprecord.EndsAtSettledStep(ctx, t.Driver, rec)
+}
