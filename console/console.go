@@ -13,10 +13,13 @@
 // [WithResults].
 //
 // The overview links to each handler's oldest job, where you can retry that job or all of the
-// handler's waiting jobs. On a large store, it reads only some of the records and marks its counts
-// as partial.
+// handler's waiting jobs, and to its dead letters, which you can retry together. On a large store, it
+// reads only some of the records and marks its counts as partial. Unknown outcomes are still counted
+// in full on SQL, MongoDB, and DynamoDB, and so are dead letters on SQL, unless that takes more than
+// ten seconds.
 //
-// If a record changes while you have its form open, submitting the form has no effect.
+// If a record changes while you have its form open, submitting or canceling the form has no effect,
+// and the page tells you what changed.
 //
 // # Security
 //
@@ -42,7 +45,7 @@ type Option func(*handler) error
 // The function you pass decides who may make changes. Have it return the user's name for the audit
 // log, or an error to deny access, in which case the user sees the message and can still view
 // records. It's called, possibly concurrently, for each request that shows or changes a single
-// record.
+// record, or a handler's dead letters.
 func WithActions(who func(*http.Request) (string, error)) Option {
 	return func(h *handler) error {
 		if who == nil {

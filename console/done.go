@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/admin"
 )
@@ -31,7 +33,6 @@ var successMessageByAction = map[string]string{
 	needsClientMessageKey:      admin.ClientMustRetry,
 	unsentJobDeletedMessageKey: "Deleted the job and its input. The job will never run again.",
 	actionRetry:                "The job is now due and will run when Resume picks it up.",
-	actionRetryAll:             "All of this handler's waiting jobs are now due and will run when Resume picks them up.",
 }
 
 // doneQuery returns the part of a record's URL that confirms a change. after is the record as it was
@@ -64,3 +65,16 @@ func doneMessage(query url.Values, r *admin.Record) string {
 }
 
 func stateOf(r *admin.Record) string { return strconv.FormatInt(r.Fence, 10) + "." + string(r.Status) }
+
+// dueMessage reports how many jobs a bulk change made due, if the URL says that one just did. isGood
+// is false if it changed none.
+func dueMessage(query url.Values) (message string, isGood bool) {
+	switch n, err := strconv.Atoi(query.Get("due")); {
+	case err != nil || n < 0:
+		return "", false
+	case n == 0:
+		return "Nothing was changed. These jobs were already retried, or can't be retried together.", false
+	default:
+		return "Jobs now due: " + humanize.Comma(int64(n)) + ". They'll run when Resume picks them up.", true
+	}
+}

@@ -52,6 +52,11 @@ func readForm(r *http.Request) changeForm {
 	}
 }
 
+// seen returns what the form knows of the record that the user saw.
+func (f changeForm) seen() admin.Record {
+	return admin.Record{Fence: f.Fence, Status: f.Status, Revision: f.Revision}
+}
+
 // IsForStep reports whether the form records a step's outcome instead of changing the call.
 func (f changeForm) IsForStep() bool {
 	return f.Action == actionStepSucceeded || f.Action == actionStepFailed

@@ -29,6 +29,7 @@ type response struct {
 	template string
 	title    string
 	data     any
+	address  string // where the browser finds the page again, if that's not the request's URL
 }
 
 // assetPaths maps the files that the pages load to their paths in assets.
@@ -71,8 +72,11 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 		if err := r.ParseForm(); err != nil {
 			return messagePage(http.StatusBadRequest, "Cannot read the form", err.Error()), nil
 		}
-		if name == "change" {
+		switch name {
+		case "change":
 			return h.handleChangeForm(r)
+		case "dead-letters":
+			return h.retryDeadLetters(r)
 		}
 	} else {
 		switch name {
@@ -82,6 +86,12 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 			return h.list(r)
 		case "record":
 			return h.record(r)
+		case "dead-letters":
+			return h.deadLetters(r, "")
+		case "next":
+			return h.nextRecord(r)
+		case "step-key":
+			return showStepKey(r), nil
 		}
 	}
 	return messagePage(http.StatusNotFound, "Page not found", "Choose a page from the links above."), nil
@@ -93,9 +103,9 @@ const maxFormSize = 4 << 20
 func (h *handler) write(w http.ResponseWriter, r *http.Request, res response) {
 	var body bytes.Buffer
 	err := templates[res.template].ExecuteTemplate(&body, "layout.html", struct {
-		Title, Page string
-		Data        any
-	}{res.title, res.template, res.data})
+		Title, Page, Address string
+		Data                 any
+	}{res.title, res.template, res.address, res.data})
 	if err != nil {
 		h.logger.ErrorContext(r.Context(), "idem: console failed to render a page", "page", res.template, "error", err)
 		http.Error(w, "Cannot render the page. See the server's log for details.", http.StatusInternalServerError)

@@ -94,7 +94,7 @@ func TestButtonRunsACallAllCallsOrADeadLetter(t *testing.T) {
 	}{
 		{"first", "retry", "runs this job now", "is now due", 1},
 		{"dead", "retry", "runs this job now", "is now due", 1},
-		{"first", "retry-all", "runs all of this handler's waiting jobs", "are now due", 2},
+		{"first", "retry-all", "runs all of this handler's waiting jobs", "Jobs now due: 2", 2},
 		{"first", "failed", "an unsent event is lost", "Failure recorded", 0},
 		{"first", "forget", "an unsent event is lost", "will never run", 0},
 	} {

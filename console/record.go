@@ -27,6 +27,10 @@ type recordData struct {
 	Form     changeForm // the form that the user just submitted
 	Problem  string     // why the form was not accepted
 
+	Address    string   // see addressOf
+	HasChanged bool     // Problem says how the record changed since the user saw it
+	StepKey    *stepKey // nil unless the user asked for one
+
 	OffersOverride bool
 	SearchedSteps  bool     // Interrupted is complete
 	Interrupted    []string // the steps that began but didn't finish
@@ -73,6 +77,20 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 	if problem != nil {
 		page.Problem = "Nothing was changed. " + errorSentence(problem)
 	}
+	if query.Has("purpose") {
+		page.StepKey = newStepKey(&record, query)
+	}
+
+	// The page's forms are for the record as it is now, so an earlier decision must not carry over.
+	res := response{template: "record", title: admin.PrintableName(record.Key), address: addressOf(&record, query)}
+	if change := changeSinceSeen(&record, f, query); change != nil {
+		page.Form, page.OffersOverride, page.HasChanged = changeForm{Why: f.Why}, false, true
+		page.Problem = errorSentence(change)
+		if r.Method == http.MethodPost {
+			page.Problem = "Nothing was changed. " + page.Problem
+			res.status = http.StatusConflict
+		}
+	}
 
 	if err := h.findInterruptedSteps(r.Context(), &page, query.Has("steps") || f.IsForStep()); err != nil {
 		return response{}, err
@@ -80,7 +98,9 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 	if page.User != "" && h.showResults {
 		h.findSamples(r.Context(), &page)
 	}
-	return response{template: "record", title: admin.PrintableName(record.Key), data: page}, nil
+	page.Address = res.address
+	res.data = page
+	return res, nil
 }
 
 func (h *handler) findInterruptedSteps(ctx context.Context, page *recordData, isRequested bool) (err error) {

@@ -25,8 +25,8 @@ type submission struct {
 	redirect string     // set once it succeeded
 }
 
-// once calls apply, unless the same user just submitted the same form successfully. A form includes
-// the record's fence and status, so a later decision about that record is a different form.
+// once calls apply, unless the same user just submitted the same form successfully. Each page gives
+// its form a random ID, so two operators who share a login and a reason still submit different forms.
 func (s *submissions) once(r *http.Request, user string, apply func() (response, error)) (response, error) {
 	sent := s.find(sha256.Sum256([]byte(user + "\x00" + r.URL.RawQuery + "\x00" + r.PostForm.Encode())))
 	sent.mu.Lock()

@@ -55,7 +55,7 @@ func TestAbandonedChargeIsListedWithItsExpiryAndSettledWithoutARetry(t *testing.
 			t.Errorf("got\n%swant the day on which it expires, and the owner without its mark", shown)
 		}
 
-		for key, finding := range map[string][]string{"charged": {"--succeeded", `{"id":"ch_1","cents":500}`}, "never-arrived": {"--not-run"}} {
+		for key, finding := range map[string][]string{"charged": {"--succeeded", `{"id":"ch_1","cents":500}`, "--no-check"}, "never-arrived": {"--not-run"}} {
 			if got := command(t, on(append([]string{"resolve", key, "--why", "the bank says so", "--yes"}, finding...)...)...); got.status != 0 {
 				t.Fatalf("%s: got %+v, want the status 0", key, got)
 			}
@@ -85,7 +85,9 @@ func TestStepOfAnAbandonedSagaCanBeCorrected(t *testing.T) {
 	testenv.Must(t, err)
 	fence := strconv.FormatInt(record.Fence, 10)
 	for _, finding := range [][]string{
-		{"--step", "pay", "--succeeded", `"wrong"`}, {"--step", "pay", "--succeeded", `"tr_1"`, "--replace", "--fence", fence}, {"--not-run"},
+		{"--step", "pay", "--succeeded", `"wrong"`, "--no-check"},
+		{"--step", "pay", "--succeeded", `"tr_1"`, "--no-check", "--replace", "--fence", fence},
+		{"--not-run"},
 	} {
 		if got := command(t, append([]string{"resolve", "pay-42", "--store", address, "--why", "ticket 7", "--yes"}, finding...)...); got.status != 0 {
 			t.Fatalf("%q: got %+v, want the status 0", finding, got)

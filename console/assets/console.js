@@ -1,5 +1,10 @@
-// The pages work without this script. It adds keys for those who use them all day, and local times.
+// The pages work without this script. It makes Back reliable, and adds local times and shortcuts.
 "use strict";
+
+// Back can't reload the response to a form, and has to notice if the record changed in the meantime.
+if (document.body.dataset.address) {
+  history.replaceState(null, "", document.body.dataset.address + location.hash);
+}
 
 for (const time of document.querySelectorAll("time")) {
   time.title += "\n" + new Date(time.dateTime).toLocaleString() + " local time";

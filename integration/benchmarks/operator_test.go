@@ -173,12 +173,16 @@ func BenchmarkRetryAll(b *testing.B) {
 				repeat(b, jobs, func(ctx context.Context) error { return enqueue(ctx, newUUID()) })
 				testenv.Must(b, op.Drain(b.Context()))
 
-				compareTasks(b, 3, unprepared(func() {
+				retryAll := func() {
 					n, err := admin.New(s.store, func(context.Context, admin.Change) {}).RetryAll(b.Context(), "events", "announce", admin.Reason{Who: "ann", Why: "recovered"})
 					if err != nil || n != jobs {
 						b.Fatalf("got %d jobs and %v, want %d", n, err, jobs)
 					}
-				}), unprepared(func() { testenv.Must(b, s.query("UPDATE "+s.table+" SET purge_at = purge_at + 1 WHERE purge_at < 0")) }))
+				}
+				compareTasks(b, 3, func() func() {
+					testenv.Must(b, op.ResumeOnce(b.Context())) // a job that's already due doesn't count
+					return retryAll
+				}, unprepared(func() { testenv.Must(b, s.query("UPDATE "+s.table+" SET purge_at = purge_at + 1 WHERE purge_at < 0")) }))
 			})
 		}
 	})

@@ -37,36 +37,38 @@ type Function struct {
 
 	Operation, Name string
 	Oldest          driver.Key // the oldest job in Backlog
-	DeadLetters     int        // excludes any whose failure is encrypted
+	DeadLetters     int
+	FirstExpiry     time.Duration // until the first of the dead letters expires, or [driver.RetainForever]
 }
 
 // jobsByOperationAndName holds a [Function] for each operation and name.
 type jobsByOperationAndName map[[2]string]*Function
 
-func (all jobsByOperationAndName) add(r *driver.Record, found *Record) {
-	name := found.Function()
-	if name == "" || found.Status != Waiting && found.Status != Running && !found.isListedAsDeadLetter() {
+func (all jobsByOperationAndName) of(job Name) *Function {
+	id := [2]string{job.Operation, job.Function()}
+	if all[id] == nil {
+		all[id] = &Function{Operation: job.Operation, Name: job.Function(), FirstExpiry: driver.RetainForever}
+	}
+	return all[id]
+}
+
+func (all jobsByOperationAndName) addIfWaiting(r *driver.Record, found *Record) {
+	if found.Function() == "" || found.Status != Waiting && found.Status != Running {
 		return
 	}
-	id := [2]string{found.Operation, name}
-	if all[id] == nil {
-		all[id] = &Function{Operation: found.Operation, Name: name}
-	}
-
-	f := all[id]
-	if found.isListedAsDeadLetter() {
-		f.DeadLetters++
-	} else if f.add(r) {
+	if f := all.of(found.Name); f.add(r) {
 		f.Oldest = r.Key
 	}
 }
 
-// isListedAsDeadLetter reports whether the record is a job that ended without success, and that
-// won't run unless someone acts. That includes one whose outcome was corrected to "not run," which
-// has no input for Resume.
-func (r Record) isListedAsDeadLetter() bool {
-	return r.Function() != "" && (r.Status == Failed || r.Status == Released && r.Attempt > 0)
+func (all jobsByOperationAndName) addDeadLetter(r *driver.Record) {
+	f := all.of(NameOf(r.Key))
+	f.DeadLetters++
+	f.FirstExpiry = min(f.FirstExpiry, r.LifeLeft)
 }
+
+// DeadLettersExpire reports whether any of the dead letters will be lost unless someone retries it.
+func (f *Function) DeadLettersExpire() bool { return f.FirstExpiry != driver.RetainForever }
 
 func (all jobsByOperationAndName) sorted() []*Function {
 	return slices.SortedFunc(maps.Values(all), func(a, b *Function) int {

@@ -29,3 +29,6 @@ func MayHaveScopes(stored string) bool {
 	parts, _ := SplitParts(stored)
 	return len(parts) > 1 || len(stored) >= maxUnhashedLength
 }
+
+// JobScopePart occurs in the stored scope of every job, and of its steps.
+var JobScopePart = "," + JoinParts(LaterScope)

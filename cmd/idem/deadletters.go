@@ -1,0 +1,76 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"github.com/idem-go/idem/internal/admin"
+)
+
+// maxErrorsShown limits the summary if every job's error is different, as when it includes an ID.
+const maxErrorsShown = 20
+
+// retryDeadLetters implements --dead-letters. It retries only the jobs that it showed.
+func (f *changeFlags) retryDeadLetters(cmd *cobra.Command, s *admin.Store, function, errorText string) error {
+	all, err := s.DeadLetters(cmd.Context(), f.record.operation, function)
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return fmt.Errorf(`%w because %q has no dead letters in operation %q; check the names with "idem list --dead-letters"`,
+			errNotConfirmed, function, f.record.operation)
+	}
+	chosen := all.Containing(errorText)
+	if len(chosen) == 0 {
+		printErrors(cmd, all)
+		return fmt.Errorf("%w because none of these errors contains %q", errNotConfirmed, errorText)
+	}
+
+	printErrors(cmd, chosen)
+	printSkipped(cmd, chosen.Skipped())
+	wanted := chosen.Retryable()
+	if wanted == 0 {
+		return fmt.Errorf("%w because all of these dead letters were skipped", errNotConfirmed)
+	}
+	if !f.yes {
+		question := fmt.Sprintf("Have Resume run %s again?", english.Plural(wanted, "dead letter", ""))
+		if err := confirm(cmd, question); err != nil {
+			return err
+		}
+	}
+
+	n, err := s.RetryDeadLetters(cmd.Context(), chosen, f.reason)
+	switch {
+	case err != nil:
+		return fmt.Errorf("requeued %d of %d dead letters; run the command again for the rest: %w", n, wanted, err)
+	case n == 0:
+		return fmt.Errorf("%w because someone else retried or changed these dead letters first", errNotConfirmed)
+	case n < wanted:
+		_, _ = fmt.Fprintf(cmd.OutOrStdout(), "Left alone because they changed in the meantime: %d.\n", wanted-n)
+	}
+	return printJobsDue(cmd, n)
+}
+
+func printErrors(cmd *cobra.Command, letters admin.DeadLetters) {
+	groups := letters.ByError()
+	t := newTable(cmd.OutOrStdout())
+	t.AppendHeader(table.Row{"jobs", "skipped", "first failed", "last failed", "error"})
+	for _, g := range groups[:min(len(groups), maxErrorsShown)] {
+		t.AppendRow(table.Row{len(g), len(g.Skipped()), humanize.Time(g.Oldest().FailedAt), humanize.Time(g.Newest().FailedAt), g.Oldest().Error})
+	}
+	t.Render()
+	if more := len(groups) - maxErrorsShown; more > 0 {
+		_, _ = fmt.Fprintf(cmd.OutOrStdout(), "There are %d more errors. Use --error to choose by a part of the message.\n", more)
+	}
+}
+
+func printSkipped(cmd *cobra.Command, skipped admin.DeadLetters) {
+	for i := range skipped {
+		d := &skipped[i]
+		_, _ = fmt.Fprintf(cmd.OutOrStdout(), "Skipping %s, because %s.\n", shellQuote(hexName(d.Name).Key), d.Skip)
+	}
+}

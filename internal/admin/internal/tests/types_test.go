@@ -1,0 +1,129 @@
+package tests_test
+
+import (
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// wantShownFormReplays records value for another key exactly as the tools show it.
+func wantShownFormReplays[T any](t *testing.T, value T) {
+	t.Helper()
+	d, s := memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+	call := func(key string, err error) (T, error) {
+		return idem.Execute(t.Context(), key, func(context.Context) (T, error) { return value, err }, idem.On(op))
+	}
+	testenv.Must(t, testenv.ErrorOf(call("paid", nil)))
+	_, _ = call("lost", context.DeadlineExceeded)
+
+	shown, lost := string(show(t, s, "paid").Outcome.Result), show(t, s, "lost")
+	review, err := s.Review(t.Context(), &lost, found(t, shown), admin.Attended)
+	testenv.Must(t, err)
+	testenv.Must(t, s.Resolve(t.Context(), lost, review.Finding, why))
+	if got, err := call("lost", errDeclined); err != nil || !reflect.DeepEqual(got, value) {
+		t.Errorf("%.200s: got %#v and %v, want %#v", shown, got, err, value)
+	}
+
+	page, err := s.List(t.Context(), admin.ListParams{Status: admin.Succeeded})
+	if r := show(t, s, "lost"); err != nil || len(page.Records) != 2 || !r.ByOperator || r.Outcome.Problem != "" {
+		t.Errorf("%.200s: got %+v, %v, and %d listed successes, want an operator's result and 2", shown, r.Outcome, err, len(page.Records))
+	}
+}
+
+func TestValuesInAnInterfaceKeepTheTypesOfTheSample(t *testing.T) {
+	t.Parallel()
+	everything := map[string]any{
+		"int": 500, "float": 500.0, "int64": int64(1<<62 + 1), "uint8": uint8(7), "float32": float32(1.5), "nil": nil,
+		"at": time.Date(2027, 1, 5, 9, 0, 0, 0, time.UTC), "wait": time.Minute, "bytes": []byte("abc"), "number": json.Number("1.10"),
+		"raw": json.RawMessage(`{"a":1}`), "names": []string{"gift"}, "mixed": []any{"a", 2, 2.0},
+		"rows": []map[string]any{{"cents": int32(5)}}, "counts": map[string]int{"a": 1},
+	}
+	type receipt struct {
+		ID     string `json:"receipt_id"`
+		Amount any
+		Lines  []*struct{ Extra map[int]any }
+	}
+	wantShownFormReplays(t, everything)
+	wantShownFormReplays(t, receipt{"ch_1", 500, []*struct{ Extra map[int]any }{{map[int]any{3: int16(4)}}}})
+	wantShownFormReplays(t, receipt{ID: strings.Repeat("longer than a listing returns ", 50), Amount: 1})
+}
+
+func TestResultMustHaveTheIntegersAndTimesOfTheSample(t *testing.T) {
+	t.Parallel()
+	type paid struct {
+		Cents int
+		Rate  float64
+		At    time.Time
+	}
+	for _, c := range []codec.Codec{codec.MessagePack(), codec.JSON()} {
+		wantVerdicts(t, unknownAmong(t, []paid{{900, 1.5, time.Now()}}, idem.WithCodec(c)), map[string]string{
+			`{"Cents":500,"Rate":2,"At":"2027-01-05T09:00:00+01:00"}`: "",
+			`{"Cents":5.00,"Rate":2,"At":"2027-01-05T09:00:00Z"}`:     "Cents must be an integer",
+			`{"Cents":5e2,"Rate":2,"At":"2027-01-05T09:00:00Z"}`:      "Cents must be an integer",
+			`{"Cents":500,"Rate":2,"At":"Tuesday"}`:                   "At isn't a time",
+			`{"Cents":0,"Rate":0.0,"At":"0001-01-01T00:00:00Z"}`:      "empty result",
+		})
+	}
+	wantVerdicts(t, unknownAmong(t, []map[string]any{{"cents": int8(1)}}), map[string]string{
+		`{"cents":5}`: "", `{"cents":500}`: "doesn't fit the type int8", `{"Cents":5}`: `unexpected field "Cents"`,
+	})
+}
+
+func TestStepIsComparedWithOtherTenantsAndMayUseItsJSONNames(t *testing.T) {
+	t.Parallel()
+	type transfer struct {
+		TransferID string `json:"transfer_id"`
+		Cents      int    `json:"amount"`
+	}
+	d, s := memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+	for tenant, err := range map[string]error{"bob": nil, "ann": context.DeadlineExceeded} {
+		_ = idem.Do(t.Context(), "k", func(ctx context.Context) error {
+			return testenv.ErrorOf(idem.Step(ctx, "pay", func(context.Context) (transfer, error) { return transfer{"tr_1", 900}, err }))
+		}, idem.On(op), idem.WithScope("pay out"), idem.WithScope(tenant))
+	}
+	r, err := s.Show(t.Context(), admin.KeyOf(admin.Name{Operation: "payments", Scopes: []string{"pay out", "ann"}, Key: "k"}))
+	testenv.Must(t, err)
+
+	for result, want := range map[string]error{
+		`{"TransferID":"tr_2","Cents":500}`: nil, `{"transfer_id":"tr_2","amount":500}`: nil,
+		`{"TransferID":"tr_2","cnts":500}`: admin.ErrUnlike, `{"transfer_id":"tr_2","amount":5.5}`: admin.ErrUnlike,
+	} {
+		f, err := admin.FoundStepSuccess("pay", []byte(result))
+		testenv.Must(t, err)
+		if _, err := s.ReviewStep(t.Context(), &r, f); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", result, err, want)
+		}
+	}
+}
+
+// The bytes are what the command stores for {"cents":500} beside a map that holds an int. Never
+// change them.
+func TestStoredTypedCopyStaysReadable(t *testing.T) {
+	t.Parallel()
+	stored, err := hex.DecodeString("010001046a736f6e000a81a563656e7473cd01f47b2263656e7473223a3530307dbcb1368c")
+	testenv.Must(t, err)
+	d, _ := memory(t)
+	c := claim(t, d, "k", driver.ClaimParams{Lease: time.Hour, OnLapse: driver.Uncertain, Guarantee: driver.AtMostOnce})
+	testenv.Must(t, testenv.ErrorOf(d.Complete(t.Context(), driver.CompleteParams{
+		Key: c.Key, Token: c.Token, To: driver.StateCompleted, Outcome: stored, Retention: time.Hour, Format: c.Format,
+	})))
+	got, err := idem.Execute(t.Context(), "k", func(context.Context) (map[string]any, error) { return nil, errDeclined },
+		idem.On(stores.Operation(t, "payments", d, idem.AtMostOnce)))
+	if err != nil || got["cents"] != 500 {
+		t.Errorf("got %#v and %v, want the int 500", got, err)
+	}
+}

@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// pastedWithKey holds the characters that often surround a key copied from a ticket or a log.
+const pastedWithKey = " \t\r\n\u00a0\"'`“”‘’"
+
+// minKeptOfPart is how many bytes of a key's part a shortened ID must have kept for a search to
+// recognize that part.
+const minKeptOfPart = 32
+
+// isSimilarKey reports whether typed, without surrounding spaces or quotes, is the stored ID or one
+// part of an idem.JoinKey. The ID's own surrounding spaces are ignored too, because no one sees them,
+// and so is a JoinKey's last comma, which looks like punctuation.
+func isSimilarKey(id, typed string) bool {
+	typed = strings.Trim(typed, pastedWithKey)
+	if typed == "" || !strings.Contains(id, typed[:min(len(typed), minKeptOfPart)]) {
+		return false
+	}
+	return strings.TrimSpace(id) == storedID(typed) || id == storedID(typed+",") || hasPart(id, typed)
+}
+
+// hasPart reports whether id is a joined key with this part. Where a shortened ID cuts a part off,
+// the part's length and what's left of it have to do.
+func hasPart(id, part string) bool {
+	rest, isCut := id, isShortened(id)
+	if isCut {
+		rest = strings.TrimRight(id[:strings.LastIndexByte(id, '~')], "~")
+	}
+	found := false
+	for rest != "" {
+		length, text, _ := strings.Cut(rest, ":")
+		n, err := strconv.Atoi(length)
+		switch {
+		case err != nil || n < 0:
+			return false
+		case n >= len(text):
+			return isCut && (found || n == len(part) && len(text) >= min(n, minKeptOfPart) && strings.HasPrefix(part, text))
+		case text[n] != ',':
+			return false
+		}
+		found = found || text[:n] == part
+		rest = text[n+1:]
+	}
+	return found
+}
+
+// ParseTime reads a time as an operator would type it, or a duration such as 3h, which means that
+// long ago. A time without a zone is in UTC, as the tools show it. It returns the zero time for "".
+func ParseTime(text string) (time.Time, error) {
+	text = strings.TrimSpace(text)
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return time.Now().Add(-ago), nil
+	}
+	written := strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, written); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf(`invalid time %q; write it in UTC as "2026-12-18 09:00", or as a duration such as 3h for that long ago`, text)
+}
