@@ -77,6 +77,16 @@ func (w *wrappedFunc[In, Out]) unshortenedKey(stored driver.Key, in In) string {
 	return strings.Clone(key)
 }
 
+// withStartHook returns a copy of w that calls started just before its function.
+func (w *wrappedFunc[In, Out]) withStartHook(started func()) *wrappedFunc[In, Out] {
+	hooked := *w
+	hooked.fn = func(ctx context.Context, in In) (Out, error) {
+		started()
+		return w.fn(ctx, in)
+	}
+	return &hooked
+}
+
 // runJob runs a job once. Since no caller is waiting for its error, it logs the error and stores it
 // for operators.
 func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedKey, in In, key string, values map[string]string) {

@@ -92,12 +92,12 @@ func (b *backlog) resume(t *testing.T, d, call time.Duration, scopes ...string) 
 		functions = append(functions, Function{
 			Scope: scope, Lease: lease, Scheduled: true, Track: untracked,
 			Incompatible: func(context.Context, *driver.UnfinishedKey, error) {},
-			Prepare: func(k *driver.UnfinishedKey) (func(context.Context), error) {
+			Prepare: func(k *driver.UnfinishedKey) (RunFunc, error) {
 				if strings.HasPrefix(k.Key.ID, "unreadable") {
 					return nil, errors.New("another type")
 				}
-				return func(ctx context.Context) {
-					JobStarted(ctx)
+				return func(_ context.Context, started func()) {
+					started()
 					b.mu.Lock()
 					b.ran[k.Key.ID] = time.Now()
 					b.mu.Unlock()
