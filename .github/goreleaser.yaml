@@ -14,7 +14,7 @@ builds:
     goarch: [amd64, arm64]
 
 archives:
-  - files: [LICENSE, docs/how-to/settle-an-unknown-outcome.md, examples/settle/settle.py]
+  - files: [LICENSE, docs/how-to/settle-an-unknown-outcome.md, docs/how-to/clear-an-outage.md, examples/settle/settle.py]
     format_overrides:
       - goos: windows
         formats: [zip]

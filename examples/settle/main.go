@@ -4,7 +4,7 @@
 //	go run ./examples/settle
 //
 // Copy settle.go into your own program, and adapt the block at its top. Behind the gateway, use
-// settle.py instead. See docs/how-to/settle-an-unknown-outcome.md.
+// settle.py instead. See docs/how-to/clear-an-outage.md.
 package main
 
 import (

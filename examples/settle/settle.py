@@ -9,7 +9,7 @@ cutting it off can drop a slow request from between two others, and that one wou
 
 Nothing changes without --apply, and the script is safe to rerun. It exits with status 1 if it may
 have left an outcome unknown. It needs Python 3.11, the idem command, and IDEM_STORE. See
-docs/how-to/settle-an-unknown-outcome.md.
+docs/how-to/clear-an-outage.md.
 """
 
 import argparse
