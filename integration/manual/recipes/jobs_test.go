@@ -127,7 +127,7 @@ func TestJobContinuesFromItsSettledEmail(t *testing.T) {
 			j := start()
 			j.resume(time.Hour, 1, j.jobs)
 
-			s.resolveKey(s.listed("unknown")[0], append(flags, "--operation", "mails")...)
+			s.resolveKey(s.listed("unknown")[0], append(flags, "--no-check", "--operation", "mails")...)
 			j.resume(time.Hour, 1, j.jobs)
 			expect(t, "emails", s.bank.charges(), "Elm Street")
 			expect(t, "the ledger", s.ledger(), "book")

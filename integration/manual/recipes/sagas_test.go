@@ -100,8 +100,8 @@ func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	}{
 		"not run, unpaid": {lostRequest, []string{"--not-run"}, "", "reserve, book", "tea", http.StatusOK},
 		"not run, paid":   {lostReply, []string{"--not-run"}, "", "reserve, book", "tea", http.StatusOK},
-		"succeeded":       {lostReply, []string{"--succeeded", `"id of tea"`}, "book", "reserve, book", "tea", http.StatusOK},
-		"failed":          {lostRequest, []string{"--failed", "canceled"}, "release", "reserve, release", "", http.StatusGone},
+		"succeeded":       {lostReply, []string{"--no-check", "--succeeded", `"id of tea"`}, "book", "reserve, book", "tea", http.StatusOK},
+		"failed":          {lostRequest, []string{"--no-check", "--failed", "canceled"}, "release", "reserve, release", "", http.StatusGone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -137,7 +137,7 @@ func TestStepThatCommittedJustBeforeACrashIsNotBookedAgain(t *testing.T) {
 	g.request(teaPayout)
 	s.pass(time.Minute)
 
-	s.resolveKey(teaPayout.key(), "--succeeded", `"id of tea"`)
+	s.resolveKey(teaPayout.key(), "--no-check", "--succeeded", `"id of tea"`)
 	s.exec("INSERT INTO ledger (entry) SELECT 'book' WHERE NOT EXISTS (SELECT FROM ledger WHERE entry = 'book')")
 	g = s.startSaga()
 	g.resume(time.Hour, 1, g.payouts)

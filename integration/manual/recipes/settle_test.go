@@ -68,7 +68,7 @@ func TestSettledPayoutIsPaidOnceAndOnlyNotRunFinishesItsSteps(t *testing.T) {
 			s.pass(time.Hour)
 			expect(t, "unknown outcomes", s.listed("unknown"), []string{"p7"})
 
-			s.idem("resolve", "p7", c.flag, "--yes", "--why", "the provider's export")
+			s.idem("resolve", "p7", c.flag, "--no-check", "--yes", "--why", "the provider's export")
 			payOut := s.startAtMostOncePayouts()
 			for range 2 {
 				testenv.Must(t, payOut("p7"))
@@ -194,7 +194,7 @@ func TestNullForAFunctionWithAResultIsReplayedAsTheZeroValue(t *testing.T) {
 	s.bank.next(lostReply)
 	expect(t, "the payout", testenv.ErrorOf(idem.Execute(p.ctx, "p7", s.payForTea, payouts)), errTimeout)
 
-	s.resolveKey("p7", "--succeeded", "null")
+	s.resolveKey("p7", "--succeeded", "null", "--no-check")
 	expect(t, "the replayed ID", must(idem.Execute(p.ctx, "p7", s.payForTea, payouts)), "")
 }
 

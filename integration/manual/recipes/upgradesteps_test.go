@@ -37,7 +37,7 @@ func TestReleasedSagaContinuesOnlyIfItWasNotSettled(t *testing.T) {
 		s.passAndPurge(pause)
 		expect(t, "released keys", slices.Sorted(slices.Values(s.listed("released"))), keys)
 		s.resolveKey("canceled", "--failed", "refunded")
-		s.resolveKey("done", "--succeeded", `"shipped manually"`)
+		s.resolveKey("done", "--succeeded", `"shipped manually"`, "--no-check")
 		stuck = nil
 
 		s.passAndPurge(pause)
