@@ -3,6 +3,7 @@ package idemtest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -100,9 +101,12 @@ func TestScheduleFailsIfAnErrorThatCountsAsAFailureIsPaid(t *testing.T) {
 func TestCallerOfUntilDoneIsNeverToldOfAFailureThatIsPaid(t *testing.T) {
 	t.Parallel()
 	for declines, opts := range map[bool][]Option{false: nil, true: {WantFailure()}} {
-		Explore(t, func(p *Process) Call {
-			return serveWithRecovery(paymentWith(p, idem.UntilDone(), declines), http.StatusServiceUnavailable)
-		}, append(opts, WithFailureStatus(http.StatusPaymentRequired, http.StatusInternalServerError))...)
+		t.Run(fmt.Sprint("declines ", declines), func(t *testing.T) {
+			t.Parallel()
+			Explore(t, func(p *Process) Call {
+				return serveWithRecovery(paymentWith(p, idem.UntilDone(), declines), http.StatusServiceUnavailable)
+			}, append(opts, WithFailureStatus(http.StatusPaymentRequired, http.StatusInternalServerError))...)
+		})
 	}
 }
 
