@@ -5,6 +5,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/transports/internal/handler"
 )
 
 // A response is lost if the handler hijacks the connection, or if a router's timeout overwrites
@@ -42,7 +43,7 @@ func (x *handlerRun) deferToCommitMark(placeholder Response) Response {
 // refusalForLostResponse returns what a duplicate receives in place of a lost response.
 func refusalForLostResponse(placeholder Response) *refusal {
 	if placeholder.Status == statusOutcomeUnknown {
-		return &refusal{status: http.StatusConflict, code: codeOutcomeUnknown}
+		return newRefusal(handler.Refusal{Reason: handler.OutcomeUnknown})
 	}
-	return &refusal{status: http.StatusConflict, code: "response_omitted"}
+	return newRefusal(handler.Refusal{Reason: handler.ResponseOmitted})
 }

@@ -14,7 +14,7 @@ import (
 
 func describeProblem(serve http.HandlerFunc) string {
 	w := httptest.NewRecorder()
-	serve(w, httptest.NewRequest(http.MethodPost, "/pay", nil))
+	serve(w, httptest.NewRequest(http.MethodPost, "/pay", http.NoBody))
 	var p Problem
 	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil {
 		return err.Error()

@@ -63,7 +63,7 @@ func Check(t *testing.T, path string, respond func(logger *slog.Logger, err erro
 		}
 	}
 
-	want, err := os.ReadFile(path) //nolint:gosec // the test names its own file
+	want, err := os.ReadFile(path)
 	testenv.Must(t, err)
 	if got.String() != string(want) {
 		t.Errorf("got\n%s\nwant, as in %s,\n%s", got.String(), path, want)
