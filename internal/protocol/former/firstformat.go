@@ -21,9 +21,11 @@ var ErrAmbiguousRecord = errors.New("the key's record may belong to another call
 // the program declared whether there are any. Such a driver compiles although nothing calls those
 // methods, so its records would be missed and their requests would run again.
 func (o *Options) CheckDriver(d driver.Driver) error {
-	_, reportsStore := driver.As[interface{ MayHaveFirstFormat(context.Context) bool }](d)
+	_, reportsStore := driver.As[interface {
+		MayHaveFirstFormat(ctx context.Context) bool
+	}](d)
 	_, reportsRecord := driver.As[interface {
-		IsFirstFormat(context.Context, driver.Record) (bool, error)
+		IsFirstFormat(ctx context.Context, r driver.Record) (bool, error)
 	}](d)
 	if o.ReadFirstFormat == nil && (reportsStore || reportsRecord) {
 		return errors.New("idem no longer calls the driver's MayHaveFirstFormat or IsFirstFormat method; pass WithFirstFormat(true), " +
