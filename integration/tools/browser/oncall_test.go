@@ -58,13 +58,17 @@ func TestOperatorSettlesAStepAndContinuesItsSaga(t *testing.T) {
 	payouts := stores.Operation(t, "payouts", d, idem.AtLeastOnce)
 	payments := 0
 	payOut, err := idem.Wrap(payouts, "pay out", idem.KeyOf(func(id string) string { return idem.JoinKey("ann", id) }),
-		func(ctx context.Context, _ string) (string, error) {
+		func(ctx context.Context, id string) (string, error) {
+			if id == "p6" { // a result to compare with
+				return idem.Step(ctx, "pay", func(context.Context) (string, error) { return "tr_0", nil })
+			}
 			if _, err := idem.Step(ctx, "reserve", func(context.Context) (bool, error) { return true, nil }); err != nil {
 				return "", err
 			}
 			return idem.Step(ctx, "pay", func(context.Context) (string, error) { payments++; return "", context.DeadlineExceeded })
 		}, idem.Resumable())
 	testenv.Must(t, err)
+	testenv.Must(t, testenv.ErrorOf(payOut(t.Context(), "p6")))
 	_, _ = payOut(t.Context(), "p7")
 
 	b := openBrowser(t)
@@ -111,6 +115,7 @@ func TestJobIsNotDeletedFromATabThatWasOpenBeforeItWasRetried(t *testing.T) {
 func TestDoubleClickOnASlowLinkSucceeds(t *testing.T) {
 	t.Parallel()
 	payments, d := inMemory(t)
+	pay(t, payments, "pay-41", nil)
 	pay(t, payments, "pay-42", context.DeadlineExceeded)
 	pages, err := console.New(d, console.WithActions(func(*http.Request) (string, error) { return "ann", nil }))
 	testenv.Must(t, err)
@@ -152,6 +157,7 @@ func TestDoubleClickOnASlowLinkSucceeds(t *testing.T) {
 func TestReloadedPageShowsTheCurrentStateAndWhoSettledIt(t *testing.T) {
 	t.Parallel()
 	payments, d := inMemory(t)
+	pay(t, payments, "pay-41", nil)
 	pay(t, payments, "pay-42", context.DeadlineExceeded)
 	b := openBrowser(t)
 	b.openRecord(serveConsole(t, d), "pay-42")
@@ -226,6 +232,7 @@ func TestKeyCopiedFromAPageFindsItsRecord(t *testing.T) {
 func TestTypedOutcomeSurvivesCancelAndBack(t *testing.T) {
 	t.Parallel()
 	payments, d := inMemory(t)
+	pay(t, payments, "pay-41", nil)
 	pay(t, payments, "pay-42", context.DeadlineExceeded)
 	url, b := serveConsole(t, d), openBrowser(t)
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -110,20 +110,20 @@ func TestStepIsComparedWithOtherTenantsAndMayUseItsJSONNames(t *testing.T) {
 	}
 }
 
-// The bytes are what the command stores for {"cents":500} beside a map that holds an int. Never
-// change them.
-func TestStoredTypedCopyStaysReadable(t *testing.T) {
+// The "typed copy" scenario in integration/compat stores the same bytes.
+func TestStoredFormOfATypedCopyDoesNotChange(t *testing.T) {
 	t.Parallel()
-	stored, err := hex.DecodeString("010001046a736f6e000a81a563656e7473cd01f47b2263656e7473223a3530307dbcb1368c")
-	testenv.Must(t, err)
-	d, _ := memory(t)
-	c := claim(t, d, "k", driver.ClaimParams{Lease: time.Hour, OnLapse: driver.Uncertain, Guarantee: driver.AtMostOnce})
-	testenv.Must(t, testenv.ErrorOf(d.Complete(t.Context(), driver.CompleteParams{
-		Key: c.Key, Token: c.Token, To: driver.StateCompleted, Outcome: stored, Retention: time.Hour, Format: c.Format,
-	})))
-	got, err := idem.Execute(t.Context(), "k", func(context.Context) (map[string]any, error) { return nil, errDeclined },
-		idem.On(stores.Operation(t, "payments", d, idem.AtMostOnce)))
-	if err != nil || got["cents"] != 500 {
-		t.Errorf("got %#v and %v, want the int 500", got, err)
+	const want = "010001046a736f6e000a81a563656e7473cd01f47b2263656e7473223a3530307dbcb1368c"
+	d, s := memory(t)
+	op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+	for key, err := range map[string]error{"paid": nil, "lost": context.DeadlineExceeded} {
+		_, _ = idem.Execute(t.Context(), key, func(context.Context) (map[string]any, error) { return map[string]any{"cents": 1}, err }, idem.On(op))
+	}
+	lost := show(t, s, "lost")
+	review, err := s.Review(t.Context(), &lost, found(t, `{"cents":500}`), admin.Unattended)
+	testenv.Must(t, errors.Join(err, s.Resolve(t.Context(), lost, review.Finding, why)))
+	stored, err := engine.Inspect(t.Context(), d, lost.Stored)
+	if got := hex.EncodeToString(stored.Record.Outcome); err != nil || got != want {
+		t.Errorf("got %s and %v, want %s", got, err, want)
 	}
 }
