@@ -94,17 +94,47 @@ func TestUntilDoneGivesEveryCallerTheStoredDecline(t *testing.T) {
 	}
 }
 
-func TestUntilDoneReportsAReconcilersFailureAsStored(t *testing.T) {
+// A reconciler's result would end the whole call, so a step that saves the order would never run.
+func TestUntilDoneRefusesAReconciler(t *testing.T) {
+	t.Parallel()
+	lookUp := idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Succeeded("paid"), nil })
+	wrap := func(op *idem.Operation, opts ...idem.WrapOption) error {
+		return testenv.ErrorOf(idem.Wrap(op, "charge", idem.KeyOf(func(id string) string { return id }),
+			func(context.Context, string) (string, error) { return "", nil }, append(opts, idem.UntilDone())...))
+	}
+	window, delay := idem.WithRerunWindow(time.Hour), idem.WithReconcileAfter(0)
+	testenv.WantMessage(t, wrap(newPayments(t, stores.Memory(t), "payments", window, delay, lookUp)), "UntilDone", "WithReconcile")
+	testenv.WantMessage(t, wrap(newPayments(t, stores.Memory(t), "payments", window, delay), lookUp), "UntilDone", "WithReconcile")
+}
+
+func TestStepOfAnUntilDoneCallContinuesAfterANestedCallsReconciler(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := newPayments(t, stores.Memory(t), "payments", idem.WithRerunWindow(time.Hour), idem.WithReconcileAfter(0),
-			idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Failed(errNoFunds), nil }))
-		pay := wrapUntilDone(t, op, timeOut)
+		store := stores.Memory(t)
+		bank := stores.Operation(t, "bank", store, idem.AtMostOnce, idem.WithReconcileAfter(10*time.Minute),
+			idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Succeeded("paid"), nil }))
+		op := newPayments(t, store, "payments")
+		var charges, saves int
+		pay, err := idem.Wrap(op, "charge", idem.KeyOf(func(id string) string { return id }), func(ctx context.Context, _ string) (int, error) {
+			_, err := idem.Step(ctx, "pay", func(ctx context.Context) (string, error) {
+				attempt, _ := idem.FromContext(ctx)
+				return idem.Execute(ctx, attempt.StepKey("provider"), func(context.Context) (string, error) {
+					charges++
+					return "", timeOut()
+				}, idem.On(bank))
+			})
+			if err != nil {
+				return 0, err
+			}
+			return idem.Step(ctx, "save", func(context.Context) (int, error) { saves++; return saves, nil })
+		}, idem.UntilDone())
+		testenv.Must(t, err)
 		wantPending(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
 
-		time.Sleep(2 * time.Hour)
-		for range 2 {
-			wantStoredDecline(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+		time.Sleep(time.Hour)
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+		if charges != 1 || saves != 1 {
+			t.Errorf("got %d charges and %d saves, want one of each", charges, saves)
 		}
 	})
 }
