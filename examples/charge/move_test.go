@@ -7,6 +7,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,6 +20,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 type payFunc = func(context.Context, Order) (Receipt, error)
@@ -245,4 +249,68 @@ func TestReleaseBeforeTheMoveNeverRunsAnUnfinishedMarker(t *testing.T) {
 			m.t.Errorf("got %d charges for a marker", n)
 		}
 	})
+}
+
+// The page must not tell its readers to trust their table when they remove the old recipe.
+func TestUnsavedOrderOfTheOldRecipeIsChargedAgainWithoutTheMarker(t *testing.T) {
+	t.Parallel()
+	inMove(t, false, func(m *move) {
+		order := m.begin(m.before, "pending")
+		m.resume(m.after)
+		saved := savedState(m.t, m.db, order.ID)
+		_, _ = m.after.pay(m.t.Context(), order)
+		if n := m.bank.charges(order.ID); saved != "pending" || n != 2 {
+			m.t.Errorf("the order was %s and has %d charges, want an unsaved order with two", saved, n)
+		}
+	})
+}
+
+func (s *shop) routeByCutoff(
+	cutoff time.Time, createdAt func(*http.Request) (time.Time, error), middleware func(http.Handler) http.Handler, oldHandler http.Handler,
+) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		switch created, err := createdAt(r); {
+		case err != nil:
+			idemhttp.WriteError(w, r, err)
+		case created.Before(cutoff):
+			middleware(oldHandler).ServeHTTP(w, r)
+		default:
+			s.postPayment(w, r)
+		}
+	}
+}
+
+func TestCutoffInFrontOfTheMiddlewareFinishesEachOrderWithItsOwnRecipe(t *testing.T) {
+	t.Parallel()
+	for _, guarantee := range []idem.Guarantee{idem.AtLeastOnce, idem.AtMostOnce} {
+		synctest.Test(t, func(t *testing.T) {
+			s, cutoff := newStory(t), time.Now().Add(time.Minute)
+			middleware := must(idemhttp.New(stores.Operation(t, "http", stores.Memory(t), guarantee),
+				idemhttp.WithPrincipal(func(r *http.Request) (string, error) { return r.Header.Get("X-Customer"), nil })))
+			oldHandler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				attempt, _ := idem.FromContext(r.Context())
+				must(s.provider(r.Context(), attempt.StepKey("charge"), Order{ID: r.PathValue("id")}))
+			})
+			created := map[string]time.Time{"order-9": time.Now(), "order-7": cutoff}
+			moved := s.routeByCutoff(cutoff, func(r *http.Request) (time.Time, error) { return created[r.PathValue("id")], nil }, middleware, oldHandler)
+			click := func(h http.Handler, order string) int {
+				w, r := httptest.NewRecorder(), newRequest(t.Context(), order, "ann")
+				r.Header.Set("Idempotency-Key", "click-on-"+order)
+				h.ServeHTTP(w, r)
+				return w.Code
+			}
+
+			told := []int{click(middleware(oldHandler), "order-9")}
+			time.Sleep(time.Minute)
+			s.bank.set(func() { s.bank.isSilent = true })
+			told = append(told, click(moved, "order-7"))
+			s.bank.set(func() { s.bank.isSilent = false })
+			s.resumeAfter(time.Hour)
+			told = append(told, click(moved, "order-9"), click(moved, "order-7"))
+
+			if want := []int{200, 503, 200, 200}; !slices.Equal(told, want) || s.bank.charges("order-9") != 1 || s.bank.charges("order-7") != 1 {
+				t.Errorf("%v: got %v and the charges %v, want %v and one for each order", guarantee, told, s.bank.orderOf, want)
+			}
+		})
+	}
 }
