@@ -268,7 +268,7 @@ func TestUnsavedOrderOfTheOldRecipeIsChargedAgainWithoutTheMarker(t *testing.T) 
 func (s *shop) routeByCutoff(
 	cutoff time.Time, createdAt func(*http.Request) (time.Time, error), middleware func(http.Handler) http.Handler, oldHandler http.Handler,
 ) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
+	route := func(w http.ResponseWriter, r *http.Request) {
 		switch created, err := createdAt(r); {
 		case err != nil:
 			idemhttp.WriteError(w, r, err)
@@ -278,6 +278,7 @@ func (s *shop) routeByCutoff(
 			s.postPayment(w, r)
 		}
 	}
+	return route
 }
 
 func TestCutoffInFrontOfTheMiddlewareFinishesEachOrderWithItsOwnRecipe(t *testing.T) {
