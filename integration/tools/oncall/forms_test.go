@@ -152,7 +152,8 @@ func TestPageComputesTheStepKeyAndLinksToTheNextUnknownOutcome(t *testing.T) {
 	store := stores.Memory(t)
 	s := stalled(t, store, reservePayAndBook)
 	var want string
-	for u := range s.Unknown(t.Context()) {
+	for u, err := range s.Unknown(t.Context()) {
+		testenv.Must(t, err)
 		want = u.StepKey("provider", "pay")
 	}
 	record := openConsole(t, store).find("p7").want(http.StatusOK, `name="in-step" value="pay"`)

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -122,7 +123,7 @@ func TestOverviewCountsTheWholeStoreOrLinksToIt(t *testing.T) {
 		for name, err := range map[idem.Alias]error{"a": nil, "b": nil, "payments": errTimeout} {
 			op := stores.Operation(t, name, store, idem.AtMostOnce, opts...)
 			for i := range 11 {
-				_ = idem.Do(t.Context(), fmt.Sprint(i), func(context.Context) error { return err }, idem.On(op), idem.WithScope("x"))
+				_ = idem.Do(t.Context(), strconv.Itoa(i), func(context.Context) error { return err }, idem.On(op), idem.WithScope("x"))
 			}
 		}
 		m := newMailer(t, store, opts...)

@@ -93,7 +93,8 @@ func TestEveryOutcomeDeletesTheLastErrorAndKeepsItsOwnRetention(t *testing.T) {
 
 			want := 72 * time.Hour
 			if fromGo {
-				for u := range op.Unknown(t.Context()) {
+				for u, err := range op.Unknown(t.Context()) {
+					testenv.Must(t, err)
 					testenv.Must(t, testenv.ErrorOf(u.Resolve(t.Context(), idem.Succeeded("ch_1"))))
 				}
 			} else {

@@ -52,7 +52,7 @@ func TestValuesInAnInterfaceKeepTheTypesOfTheSample(t *testing.T) {
 		"rows": []map[string]any{{"cents": int32(5)}}, "counts": map[string]int{"a": 1},
 	}
 	type receipt struct {
-		ID     string `json:"receipt_id"`
+		ID     string `json:"receipt"`
 		Amount any
 		Lines  []*struct{ Extra map[int]any }
 	}
@@ -85,7 +85,7 @@ func TestResultMustHaveTheIntegersAndTimesOfTheSample(t *testing.T) {
 func TestStepIsComparedWithOtherTenantsAndMayUseItsJSONNames(t *testing.T) {
 	t.Parallel()
 	type transfer struct {
-		TransferID string `json:"transfer_id"`
+		TransferID string `json:"transfer_id"` //nolint:tagliatelle // as many programs write it
 		Cents      int    `json:"amount"`
 	}
 	d, s := memory(t)
