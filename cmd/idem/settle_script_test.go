@@ -57,7 +57,7 @@ func newGatewayIncident(t *testing.T, principal string, requests ...tenantReques
 
 	in.letAnHourPass(t)
 
-	guide := section(t, settleGuide, "Settle many keys behind the gateway")
+	guide := section(t, outageGuide, "Settle many keys behind the gateway")
 	in.shell = newOperatorShell(t, in.gateway.store())
 	script, err := os.ReadFile(settleScript)
 	testenv.Must(t, err)

@@ -24,6 +24,7 @@ import (
 
 const (
 	settleGuide = "../../docs/how-to/settle-an-unknown-outcome.md"
+	outageGuide = "../../docs/how-to/clear-an-outage.md"
 	testGuide   = "../../docs/how-to/test-crashes.md"
 )
 
@@ -66,12 +67,12 @@ func TestOperatorResolvesAPaymentAfterTheGatewayWasKilled(t *testing.T) {
 	}
 }
 
-// section returns the text of a guide between a heading of the second level and the next.
+// section returns the text of a guide between a heading and the next one of the second level.
 func section(t *testing.T, path, heading string) string {
 	t.Helper()
 	guide, err := os.ReadFile(path)
 	testenv.Must(t, err)
-	_, text, found := strings.Cut(string(guide), "\n## "+heading+"\n")
+	_, text, found := strings.Cut(string(guide), "# "+heading+"\n")
 	if !found {
 		t.Fatalf("%s has no section %q", path, heading)
 	}
