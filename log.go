@@ -9,7 +9,6 @@ import (
 
 	"github.com/idem-go/idem/internal/base/callstack"
 	"github.com/idem-go/idem/internal/base/ratelog"
-	"github.com/idem-go/idem/internal/engine"
 )
 
 // logCallWarning leaves out the call's scopes, because a scope may be a principal. Operators use
@@ -68,19 +67,6 @@ func (op *Operation) allowLogLine(kind NoticeKind, subject string) bool {
 
 func (op *Operation) logOmittedLines(message string, omitted int) {
 	op.log().Warn("idem: "+message+": too many to log individually", slog.String("operation", string(op.alias)), slog.Int("omitted", omitted))
-}
-
-// logReconcilerFailure logs the error of the reconciler that ran with ctx. The call returns that
-// error too, but a transport turns it into an ordinary "outcome unknown" response, so none of the
-// program's code would see it.
-func (r *reporter) logReconcilerFailure(ctx context.Context, cause error) {
-	const message = "reconciler failed"
-	op := r.op
-	if op.logLimits.reconcilerFailures.Allow("", func(omitted int) { op.logOmittedLines(message, omitted) }) {
-		about := r.info()
-		about.Fence = engine.FromContext(ctx).Fence
-		op.logCallWarning(ctx, message, about, cause)
-	}
 }
 
 // runLoggingPanic calls f, and logs the stack if it panics. Use it in idem's own goroutines, which
