@@ -69,7 +69,7 @@ func SkipUnlessAll(tb testing.TB, why string) {
 	}
 }
 
-// moreVariable is set by .ci/step.
+// moreVariable is set by .ci/run and .ci/step.
 const moreVariable = "IDEM_TEST_MORE"
 
 // SkipUnlessMore skips the test unless CI or `make test-all` runs it. It is for tests
