@@ -52,6 +52,8 @@ func paymentStatus(err error) error {
 		return status.Error(codes.FailedPrecondition, "the payment failed")
 	case errors.Is(err, idem.ErrMismatch):
 		return status.Error(codes.AlreadyExists, "the payment began with another amount")
+	case errors.Is(err, idem.ErrInvalidKey):
+		return status.Error(codes.InvalidArgument, "the order has no ID")
 	default: // log err, because the client doesn't see it
 		return status.Error(codes.Unavailable, "the payment is pending; try again")
 	}
