@@ -52,10 +52,29 @@ func CheckAllFieldsGiven(result []byte, decoded any) error {
 	all := nonNullMembers(again)
 	// The operator may use either of a field's names, so only the numbers of fields are comparable.
 	given := slices.DeleteFunc(nonNullMembers(result), func(name string) bool { return isOmitted(reflect.TypeOf(decoded), name, all) })
-	if len(given) < len(all) {
+	if len(given) < len(all) || hasUnnamedZero(reflect.TypeOf(decoded), again, given) {
 		return fmt.Errorf("the result must have all of these fields: %s", strings.Join(all, ", "))
 	}
 	return nil
+}
+
+// hasUnnamedZero reports whether a member of encoded is zero although none of the given names is its
+// field's. That reveals a misspelled name that the type's own UnmarshalJSON ignored.
+func hasUnnamedZero(t reflect.Type, encoded []byte, given []string) bool {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if t.Kind() != reflect.Struct {
+		return false
+	}
+	var members map[string]json.RawMessage
+	_ = json.Unmarshal(encoded, &members) // any other value has none
+	return slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		inJSON, shown := namesOf(f)
+		isZero := slices.Contains([]string{`0`, `""`, `false`}, string(members[inJSON]))
+		return isZero && f.IsExported() &&
+			!slices.ContainsFunc(given, func(name string) bool { return name == shown || strings.EqualFold(name, inJSON) })
+	})
 }
 
 // isOmitted reports whether name is that of a field of t that encoding/json left out because of its
@@ -120,6 +139,9 @@ func decodeStrictly(result []byte, v any) error {
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return errors.New("expected a single JSON value")
+	}
+	if name := ignoredShownName(result, reflect.TypeOf(v)); name != "" {
+		return fmt.Errorf("json: unknown field %q", name)
 	}
 	return nil
 }

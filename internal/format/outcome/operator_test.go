@@ -118,3 +118,42 @@ func TestStoredOutcomeShowsWhereItCameFrom(t *testing.T) {
 		}
 	}
 }
+
+// sdkCharge ignores unknown names, as most types with their own UnmarshalJSON do.
+type sdkCharge struct {
+	ID    string `json:"id"`
+	Cents int    `json:"amount"`
+}
+
+func (c *sdkCharge) UnmarshalJSON(data []byte) error {
+	type plain sdkCharge
+	return json.Unmarshal(data, (*plain)(c))
+}
+
+func TestOwnUnmarshalJSONDoesNotReadTheShownFormAsZero(t *testing.T) {
+	t.Parallel()
+	type order struct{ Charges map[string][]*sdkCharge }
+	want := order{map[string][]*sdkCharge{"a": {{"ch_1", 500}}}}
+	for _, charge := range []string{`{"ID":"ch_1","Cents":500}`, `{"id":"ch_1","amount":500,"object":"charge"}`} {
+		var got order
+		err := outcome.DecodeFromOperator([]byte(`{"Charges":{"a":[`+charge+`]}}`), &got)
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v and %v, want 500 cents", charge, got.Charges["a"][0], err)
+		}
+	}
+}
+
+func TestStepRefusesAMisspelledNameThatItsOwnUnmarshalJSONIgnores(t *testing.T) {
+	t.Parallel()
+	for result, wantRefusal := range map[string]bool{
+		`{"id":"ch_1","amont":500}`: true, `{"id":"ch_1","amount":0,"object":"charge"}`: false, `{"ID":"ch_1","Cents":0}`: false,
+	} {
+		var got sdkCharge
+		if err := outcome.DecodeFromOperator([]byte(result), &got); err != nil {
+			t.Fatal(err)
+		}
+		if err := outcome.CheckAllFieldsGiven([]byte(result), &got); (err != nil) != wantRefusal {
+			t.Errorf("%s: got %v, want a refusal: %t", result, err, wantRefusal)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"math"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,10 +42,53 @@ func decodeAdminJSON(data []byte, v reflect.Value) bool {
 	return decodeAdminScalar(data, v)
 }
 
+// namesOf returns the field's name in encoding/json, and in package admin's rendering.
+func namesOf(f reflect.StructField) (inJSON, shown string) {
+	inJSON, _, _ = strings.Cut(f.Tag.Get("json"), ",")
+	shown, _, _ = strings.Cut(f.Tag.Get("msgpack"), ",")
+	return cmp.Or(inJSON, f.Name), cmp.Or(shown, f.Name)
+}
+
+// ignoredShownName returns a name in data that a field of t has only in package admin's rendering, or
+// "". A type's own UnmarshalJSON would ignore that name without an error, and leave the field zero.
+func ignoredShownName(data []byte, t reflect.Type) (found string) {
+	var members map[string]json.RawMessage
+	var elements []json.RawMessage
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer:
+		return ignoredShownName(data, t.Elem())
+	case (kind == reflect.Slice || kind == reflect.Array) && json.Unmarshal(data, &elements) == nil:
+		for _, element := range elements {
+			found = cmp.Or(found, ignoredShownName(element, t.Elem()))
+		}
+	case kind == reflect.Map && json.Unmarshal(data, &members) == nil:
+		for _, member := range members {
+			found = cmp.Or(found, ignoredShownName(member, t.Elem()))
+		}
+	case kind == reflect.Struct && json.Unmarshal(data, &members) == nil:
+		fields := slices.DeleteFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return !f.IsExported() || f.Tag.Get("json") == "-" })
+		for name, member := range members {
+			found = cmp.Or(found, ignoredInMember(name, member, fields))
+		}
+	}
+	return found
+}
+
+func ignoredInMember(name string, member []byte, fields []reflect.StructField) (found string) {
+	for _, f := range fields {
+		switch inJSON, shown := namesOf(f); {
+		case strings.EqualFold(name, inJSON):
+			return ignoredShownName(member, f.Type)
+		case name == shown:
+			found = name
+		}
+	}
+	return found
+}
+
 func decodeAdminStruct(members map[string]json.RawMessage, v reflect.Value) bool {
 	for _, f := range reflect.VisibleFields(v.Type()) {
-		tagged, _, _ := strings.Cut(f.Tag.Get("msgpack"), ",")
-		name := cmp.Or(tagged, f.Name)
+		_, name := namesOf(f)
 		data, ok := members[name]
 		if !ok {
 			continue

@@ -2,7 +2,6 @@ package outcome
 
 import (
 	"bytes"
-	"cmp"
 	"reflect"
 	"strings"
 
@@ -89,13 +88,11 @@ func fieldNamed(v reflect.Value, name string) reflect.Value {
 		if err != nil || !f.IsExported() {
 			continue
 		}
-		inJSON, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		inMessagePack, _, _ := strings.Cut(f.Tag.Get("msgpack"), ",")
-		inJSON = cmp.Or(inJSON, f.Name)
+		inJSON, shown := namesOf(f)
 		if name == inJSON {
 			return field
 		}
-		if name == cmp.Or(inMessagePack, f.Name) || !found.IsValid() && strings.EqualFold(name, inJSON) {
+		if name == shown || !found.IsValid() && strings.EqualFold(name, inJSON) {
 			found = field
 		}
 	}
