@@ -14,6 +14,9 @@ import (
 // maxErrorsShown limits the summary if every job's error is different, as when it includes an ID.
 const maxErrorsShown = 20
 
+// maxErrorLength limits the characters of each error in that summary.
+const maxErrorLength = 1000
+
 // retryDeadLetters implements --dead-letters. It retries only the jobs that it showed.
 func (f *changeFlags) retryDeadLetters(cmd *cobra.Command, s *admin.Store, function, errorText string) error {
 	all, err := s.DeadLetters(cmd.Context(), f.record.operation, function)
@@ -60,7 +63,8 @@ func printErrors(cmd *cobra.Command, letters admin.DeadLetters) {
 	t := newTable(cmd.OutOrStdout())
 	t.AppendHeader(table.Row{"jobs", "skipped", "first failed", "last failed", "error"})
 	for _, g := range groups[:min(len(groups), maxErrorsShown)] {
-		t.AppendRow(table.Row{len(g), len(g.Skipped()), humanize.Time(g.Oldest().FailedAt), humanize.Time(g.Newest().FailedAt), g.Oldest().Error})
+		message := fmt.Sprintf("%.*s", maxErrorLength, g.Oldest().Error)
+		t.AppendRow(table.Row{len(g), len(g.Skipped()), humanize.Time(g.Oldest().FailedAt), humanize.Time(g.Newest().FailedAt), message})
 	}
 	t.Render()
 	if more := len(groups) - maxErrorsShown; more > 0 {

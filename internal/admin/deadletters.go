@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/parallel"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
@@ -143,6 +144,10 @@ func (s *Store) DeadLetters(ctx context.Context, operation, function string) (De
 		return nil, err
 	}
 
+	if err := s.readLongErrors(ctx, found); err != nil {
+		return nil, err
+	}
+
 	letters := make(DeadLetters, len(found))
 	for i := range found {
 		job := &found[i].Record
@@ -158,6 +163,22 @@ func (s *Store) DeadLetters(ctx context.Context, operation, function string) (De
 	}
 	slices.SortFunc(letters, func(a, b DeadLetter) int { return cmp.Or(a.FailedAt.Compare(b.FailedAt), cmp.Compare(a.Key, b.Key)) })
 	return letters, nil
+}
+
+// readLongErrors fetches the failures that the listing cut off, so that an operator can tell them apart.
+func (s *Store) readLongErrors(ctx context.Context, found []listedDeadLetter) error {
+	errs := make([]error, len(found))
+	parallel.Each(len(found), maxConcurrentChanges, func(i int) {
+		job := &found[i].Record
+		if len(job.Outcome) != outcomePrefixSize || !endedWithoutSuccess(job) {
+			return
+		}
+		var whole driver.InspectResult
+		if whole, errs[i] = engine.Inspect(ctx, s.driver, job.Key); whole.Record.Fence == job.Fence {
+			job.Outcome = whole.Record.Outcome
+		}
+	})
+	return cmp.Or(errs...)
 }
 
 func errorOfJob(job *driver.Record) string {

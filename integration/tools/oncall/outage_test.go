@@ -250,3 +250,17 @@ func TestSecondOperatorToRetryAllWaitingJobsLearnsThatNothingChanged(t *testing.
 		site.find("a").submit("action", "retry-all").submit().want(http.StatusOK, "Jobs now due: 2")
 	})
 }
+
+func TestDeadLettersWithLongErrorsCanBeToldApart(t *testing.T) {
+	t.Parallel()
+	onEveryStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		m, page := newMailer(t, store), strings.Repeat("<p>", 500)
+		m.enqueue(fmt.Errorf("%w: %s", errNoTopic, page), "a")
+		m.enqueue(fmt.Errorf("%w: %s", errRefused, page), "b")
+		all, err := admin.New(store, nil).DeadLetters(t.Context(), "mail", "send")
+		if chosen := all.Containing("no such topic"); err != nil || len(chosen) != 1 || len(all.ByError()) != 2 {
+			t.Errorf("got %d matches, %d errors, and %v, want 1 and 2", len(chosen), len(all.ByError()), err)
+		}
+	})
+}
