@@ -35,6 +35,7 @@ type changeForm struct {
 	Revision            string // see [admin.Record]
 	Replace             bool   // the user replaces an outcome that the record or step already has
 	Override            bool   // the user insists on an outcome that looks wrong
+	SkipSteps           bool   // the user insists on ending a call whose step can be settled
 	Unsent              bool   // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
 }
 
@@ -49,6 +50,7 @@ func readForm(r *http.Request) changeForm {
 		Step: r.PostForm.Get("step"), Sentinel: text("sentinel"),
 		Fence: fence, Status: admin.Status(text("status")), Revision: text("revision"),
 		Replace: text("replace") != "", Override: text("override") != "", Unsent: text("unsent") != "",
+		SkipSteps: text("skip") != "",
 	}
 }
 
@@ -79,6 +81,9 @@ func (f changeForm) toFinding() (found finding, err error) {
 		found.ofCall, err = f.toCallFinding()
 		if f.Override {
 			found.ofCall = found.ofCall.Unchecked()
+		}
+		if f.SkipSteps {
+			found.ofCall = found.ofCall.SkippingSteps()
 		}
 	}
 	if err == nil && f.Why == "" {

@@ -32,6 +32,7 @@ type recordData struct {
 	StepKey    *stepKey // nil unless the user asked for one
 
 	OffersOverride bool
+	OffersSkip     bool
 	SearchedSteps  bool     // Interrupted is complete
 	Interrupted    []string // the steps that began but didn't finish
 
@@ -71,7 +72,8 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 	}
 	page := recordData{
 		Record: record, Now: time.Now(), Results: h.showResults, Corrects: h.store.Corrects(), Form: f,
-		Done: doneMessage(query, &record), OffersOverride: f.Override || isOverridable(problem),
+		Done: doneMessage(query, &record), OffersSkip: f.SkipSteps || skipsSteps(problem),
+		OffersOverride: f.Override || isOverridable(problem) && !skipsSteps(problem),
 	}
 	page.User, page.Refusal = h.authorizedUser(r)
 	if problem != nil {
@@ -84,7 +86,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 	// The page's forms are for the record as it is now, so an earlier decision must not carry over.
 	res := response{template: "record", title: admin.PrintableName(record.Key), address: addressOf(&record, query)}
 	if change := changeSinceSeen(&record, f, query); change != nil {
-		page.Form, page.OffersOverride, page.HasChanged = changeForm{Why: f.Why}, false, true
+		page.Form, page.OffersOverride, page.OffersSkip, page.HasChanged = changeForm{Why: f.Why}, false, false, true
 		page.Problem = errorSentence(change)
 		if r.Method == http.MethodPost {
 			page.Problem = "Nothing was changed. " + page.Problem

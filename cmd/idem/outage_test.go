@@ -40,7 +40,8 @@ func TestWholeOutcomeIsRefusedIfAResumableCallsStepCanBeSettled(t *testing.T) {
 
 	wantChange(t, address, exitFailed, `--step "pay" --succeeded RESULT`, "resolve", "by-step", "--succeeded", `"ch_1"`)
 	wantChange(t, address, exitFailed, "skip the rest of its function", "resolve", "by-step", "--failed", "declined")
-	wantChange(t, address, exitDone, "remaining steps will never run", "resolve", "by-hand", "--failed", "declined", "--no-check")
+	wantChange(t, address, exitFailed, "add --skip-steps", "resolve", "by-step", "--succeeded", `"ch_1"`, "--no-check")
+	wantChange(t, address, exitDone, "remaining steps will never run", "resolve", "by-hand", "--failed", "declined", "--skip-steps")
 	wantChange(t, address, exitFailed, "no other result", "resolve", "by-step", "--step", "pay", "--succeeded", `"ch_1"`)
 	wantChange(t, address, exitDone, "Step recorded", "resolve", "by-step", "--step", "pay", "--succeeded", `"ch_1"`, "--no-check")
 	wantChange(t, address, exitDone, "The call continues", "resolve", "by-step", "--not-run")

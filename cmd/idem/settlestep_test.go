@@ -88,10 +88,10 @@ func TestResultThatIsUnlikeTheOthersNeedsNoCheck(t *testing.T) {
 	t.Parallel()
 	address, _ := stoppedPayout(t)
 	for _, result := range []string{`null`, `{}`, `{"Ident":"tr_7","Cents":500}`} {
-		wantChange(t, address, exitFailed, "add --no-check", "resolve", stoppedKey, "--succeeded", result)
+		wantChange(t, address, exitFailed, "add --no-check", "resolve", stoppedKey, "--skip-steps", "--succeeded", result)
 	}
 	wantChange(t, address, exitFailed, "doesn't belong to an HTTP request", "resolve", stoppedKey, "--http-status", "201", "--no-check")
-	wantChange(t, address, exitDone, "Outcome recorded", "resolve", stoppedKey, "--succeeded", `{"ID":"tr_7"}`, "--no-check")
+	wantChange(t, address, exitDone, "Outcome recorded", "resolve", stoppedKey, "--succeeded", `{"ID":"tr_7"}`, "--no-check", "--skip-steps")
 	if shown := parse[recordJSON](t, command(t, "show", stoppedKey, "--json", "--store", address)); !shown.ByOperator {
 		t.Errorf("got %+v, want it to show that an operator settled it", shown)
 	}

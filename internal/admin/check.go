@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ var (
 	ErrWrongKind = errors.New("callers would be unable to read this outcome")
 
 	// ErrDoubtful is returned for an outcome that's probably a mistake. [Finding.Unchecked]
-	// overrides it.
+	// overrides it, unless it's a [SkipsStepsError].
 	ErrDoubtful = errors.New("the outcome needs an override")
 )
 
@@ -45,7 +44,7 @@ func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error
 	switch {
 	case f.isResponse && (isJob || r.Input != nil): // only a wrapped function stores its input
 		return Samples{}, errNotARequest
-	case f.result == nil, f.unchecked:
+	case f.result == nil, f.unchecked && (isJob || f.isResponse || isNull(f.result)):
 		return Samples{}, nil
 	case isJob:
 		return Samples{}, Samples{encrypted: r.isEncrypted}.checkPlaintext(f.result)
@@ -53,6 +52,8 @@ func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error
 
 	samples, err := s.SampleResults(ctx, r)
 	switch {
+	case f.unchecked:
+		return samples.withTypesOf(f.result, false), nil
 	case err != nil:
 	case samples.IsRequest(r):
 		err = checkIsResponse(f.result)
@@ -97,9 +98,15 @@ func checkIsResponse(result []byte) error {
 	return nil
 }
 
+// withTypesOf is for a result with an override, which still takes whatever types the samples show.
+func (s Samples) withTypesOf(result []byte, isStep bool) Samples {
+	s.typed, _ = s.checkShape(result, isStep)
+	return s
+}
+
 // checkShape accepts a result that resembles any of the samples, because unscoped calls of several
 // functions share a scope. It returns that result for [outcome.TypedFromOperator], or nil if its JSON
-// is enough.
+// is enough. Along with an error, that result has the types of the closest sample.
 func (s Samples) checkShape(result []byte, isStep bool) (typed []byte, _ error) {
 	hasResults := slices.ContainsFunc(s.results, func(o sample) bool { return o.Type != noResultTypeName })
 	switch {
@@ -114,25 +121,27 @@ func (s Samples) checkShape(result []byte, isStep bool) (typed []byte, _ error) 
 		return nil, nil
 	}
 
-	var refusal error
+	var closest []error
 	for _, o := range s.results {
 		if !o.isComparable() || o.Type == noResultTypeName {
 			continue
 		}
-		typed, err := o.match(result, isStep)
-		switch {
-		case err != nil:
-			refusal = cmp.Or(refusal, fmt.Errorf("%w, because %w", ErrUnlike, err))
-		case isEmptyResult(result):
-			return nil, errEmptyResult
-		default:
-			return typed, nil
+		switch converted, differences := o.match(result, isStep); {
+		case differences == nil && isEmptyResult(result):
+			return converted, errEmptyResult
+		case differences == nil:
+			return converted, nil
+		case closest == nil, converted != nil && (typed == nil || len(differences) < len(closest)):
+			typed, closest = converted, differences
 		}
 	}
-	if !isNull(result) && isEmptyResult(result) {
-		refusal = cmp.Or[error](refusal, errEmptyResult)
+	switch {
+	case closest != nil:
+		return typed, fmt.Errorf("%w, because %w", ErrUnlike, closest[0])
+	case !isNull(result) && isEmptyResult(result):
+		return nil, errEmptyResult
 	}
-	return nil, cmp.Or[error](refusal, errNoSample)
+	return nil, errNoSample
 }
 
 func (s Samples) checkPlaintext(result []byte) error {

@@ -36,7 +36,7 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 	if f.action == driver.ResolveNotRun && r.Committed() { // package resolve refuses it too, but only after the prompt
 		return review, ErrCommitted
 	}
-	if f.Ends() && !f.unchecked && !f.isResponse {
+	if f.Ends() && !f.skipsSteps && !f.isResponse {
 		if err := s.checkSkipsNoSteps(ctx, r); err != nil {
 			return review, err
 		}
@@ -51,18 +51,37 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 	}
 	review.Finding = f
 
-	if f.action == driver.ResolveNotRun && audience == Attended && r.MayBeSaga() {
-		names, err := s.InterruptedSteps(ctx, r)
-		if err != nil && !errors.Is(err, ErrUnsupported) {
+	if audience == Attended {
+		if review.Warnings, err = s.interruptedWarnings(ctx, r, f); err != nil {
 			return review, err
-		}
-		if len(names) > 0 {
-			review.Warnings = append(review.Warnings, fmt.Sprintf(interruptedWarningFormat, names))
 		}
 	}
 	review.FailsRequest = f.isFailure && (audience == Attended || !f.unchecked) && s.IsRequest(ctx, r)
 	review.Warnings = append(review.Warnings, r.Warnings(f, review.FailsRequest)...)
 	return review, nil
+}
+
+// interruptedWarnings names the interrupted steps that f would repeat, or end the call in.
+func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) ([]string, error) {
+	var format string
+	switch {
+	case f.action == driver.ResolveNotRun && r.MayBeSaga():
+		format = interruptedWarningFormat
+	// A resumable call that failed in its first step may have no input, so it looks like any other call.
+	case f.Ends() && !f.isResponse && r.Status.Open() && r.NeedsClient() && len(r.Steps) == 0:
+		format = firstStepWarningFormat
+	default:
+		return nil, nil
+	}
+
+	names, err := s.InterruptedSteps(ctx, r)
+	switch {
+	case err != nil && !errors.Is(err, ErrUnsupported):
+		return nil, err
+	case len(names) == 0:
+		return nil, nil
+	}
+	return []string{fmt.Sprintf(format, names)}, nil
 }
 
 // ReviewStep is like [Store.Review] for [Store.ResolveStep].

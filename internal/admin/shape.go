@@ -15,28 +15,32 @@ import (
 	"github.com/idem-go/idem/codec"
 )
 
-// match returns an error unless an operator's JSON has the sample's kinds and field names. The error
-// quotes none of the sample's values, but its field names can be another customer's data too; see
+// match returns the ways in which an operator's JSON differs from the sample's kinds and field names.
+// They quote none of the sample's values, but its field names can be another customer's data too; see
 // [ErrUnlike].
 //
 // JSON loses the types of values in an interface, so if the sample has any such types, match also
-// returns the result with those types, in MessagePack.
-func (s sample) match(entered []byte, isStep bool) (typed []byte, err error) {
+// returns the result with those types, in MessagePack. The parts that differ keep JSON's types.
+func (s sample) match(entered []byte, isStep bool) (typed []byte, differences []error) {
 	got, gotErr := parseJSON(entered)
 	want, wantErr := parseJSON(s.Result)
 	switch {
 	case gotErr != nil || wantErr != nil:
-		return nil, errors.New("it cannot be compared")
+		return nil, []error{errors.New("it cannot be compared")}
 	case want == nil && got != nil:
-		return nil, fmt.Errorf("it is %s instead of null", kindOf(got))
+		return nil, []error{fmt.Errorf("it is %s instead of null", kindOf(got))}
 	}
 
 	c := comparison{sample: s, allowsJSONNames: isStep}
-	value, err := c.convert(place{}, got, want)
-	if err != nil || !c.needsTypes {
-		return nil, err
+	value := c.convert(place{}, got, want)
+	if !c.needsTypes {
+		return nil, c.differences
 	}
-	return codec.MessagePack().Append(nil, &value)
+	typed, err := codec.MessagePack().Append(nil, &value)
+	if err != nil {
+		return nil, append(c.differences, err)
+	}
+	return typed, c.differences
 }
 
 func parseJSON(text []byte) (value any, err error) {
@@ -52,6 +56,33 @@ type comparison struct {
 
 	allowsJSONNames bool // see [comparison.pairFields]
 	needsTypes      bool // a value has a type that it wouldn't have if JSON were decoded into an interface
+	differences     []error
+}
+
+// differs notes a difference, and returns got with JSON's types.
+func (c *comparison) differs(got any, format string, args ...any) any {
+	c.differences = append(c.differences, fmt.Errorf(format, args...))
+	value, _ := decodeAs(got, reflect.TypeFor[any]()) // a replay reports the error
+	return value
+}
+
+// untyped is for a part that's nil or empty in the sample, which says nothing about its type.
+func (c *comparison) untyped(at place, got any) any {
+	if hasNumber(got) {
+		return c.differs(got, "%s is empty in those, so the type of its numbers is unknown", at)
+	}
+	return got
+}
+
+func hasNumber(v any) bool {
+	switch v := v.(type) {
+	case map[string]any:
+		return hasNumber(slices.Collect(maps.Values(v)))
+	case []any:
+		return slices.ContainsFunc(v, hasNumber)
+	}
+	_, isNumber := v.(json.Number)
+	return isNumber
 }
 
 // place identifies a part of a result.
@@ -76,44 +107,46 @@ func (p place) String() string {
 }
 
 // convert returns got with the types that want has.
-func (c *comparison) convert(at place, got, want any) (value any, err error) {
+func (c *comparison) convert(at place, got, want any) (value any) {
 	switch {
-	case want == nil: // a nil pointer says nothing about its type
-		return decodeAs(got, reflect.TypeFor[any]())
+	case want == nil:
+		return c.untyped(at, got)
 	case kindOf(got) != kindOf(want):
-		return nil, fmt.Errorf("%s is %s instead of %s", at, kindOf(got), kindOf(want))
+		return c.differs(got, "%s is %s instead of %s", at, kindOf(got), kindOf(want))
 	}
 
 	switch want := want.(type) {
 	case map[string]any:
 		fields, _ := got.(map[string]any)
-		value, err = c.convertFields(at, fields, want)
+		value = c.convertFields(at, fields, want)
 	case []any:
 		items, _ := got.([]any)
-		value, err = c.convertItems(at, items, want)
+		value = c.convertItems(at, items, want)
 	default:
-		value, err = c.convertScalar(at, got, want)
+		value = c.convertScalar(at, got, want)
 	}
 
 	stored := c.types[pathKey(at.inSample)]
-	if err != nil || stored == nil {
-		return value, err
+	if stored == nil {
+		return value
 	}
 	c.needsTypes = true
+	isOtherKind := func(item any) bool { return item != nil && kindOf(item) != "an object" }
 	switch items, isList := value.([]any); {
 	case stored == reflect.TypeFor[int](): // convertScalar also allows for a uint64
-		return value, nil
-	case stored == reflect.TypeFor[[]map[string]any]() && isList: // its elements have types of their own
-		objects := make([]map[string]any, len(items))
+		return value
+	case stored == reflect.TypeFor[[]map[string]any]() && isList && !slices.ContainsFunc(items, isOtherKind):
+		objects := make([]map[string]any, len(items)) // they have types of their own
 		for i, item := range items {
 			objects[i], _ = item.(map[string]any)
 		}
-		return objects, nil
+		return objects
 	}
-	if value, err = decodeAs(got, stored); err != nil {
-		return nil, fmt.Errorf("%s doesn't fit the type %v", at, stored)
+	value, err := decodeAs(got, stored)
+	if err != nil {
+		return c.differs(got, "%s doesn't fit the type %v", at, stored)
 	}
-	return value, nil
+	return value
 }
 
 // decodeAs converts a value from parseJSON to the type t.
@@ -133,28 +166,32 @@ func decodeAs(got any, t reflect.Type) (any, error) {
 }
 
 // convertScalar goes by the sample's text if its codec is JSON, which stores no types.
-func (c *comparison) convertScalar(at place, got, want any) (any, error) {
+func (c *comparison) convertScalar(at place, got, want any) any {
 	stored := c.types[pathKey(at.inSample)]
 	switch got := got.(type) {
 	case string:
 		wantsTime := stored == reflect.TypeFor[time.Time]() || c.types == nil && isTime(want)
 		if wantsTime && !isTime(got) {
-			return nil, fmt.Errorf("%s isn't a time in the form 2006-01-02T15:04:05Z", at)
+			return c.differs(got, "%s isn't a time in the form 2006-01-02T15:04:05Z", at)
 		}
 	case json.Number:
 		wantsInteger := stored != nil && stored.Kind() != reflect.Float32 || c.types == nil && !strings.ContainsAny(fmt.Sprint(want), ".eE")
 		if !wantsInteger {
-			return got.Float64()
+			f, err := got.Float64()
+			if err != nil {
+				return c.differs(got, "%s is out of range", at)
+			}
+			return f
 		}
 		if n, err := strconv.Atoi(got.String()); err == nil {
-			return n, nil
+			return n
 		}
 		if n, err := strconv.ParseUint(got.String(), 10, 64); err == nil {
-			return n, nil
+			return n
 		}
-		return nil, fmt.Errorf("%s must be an integer, without a decimal point or an exponent", at)
+		return c.differs(got, "%s must be an integer, without a decimal point or an exponent", at)
 	}
-	return got, nil
+	return got
 }
 
 func isTime(v any) bool {
@@ -164,9 +201,9 @@ func isTime(v any) bool {
 }
 
 // convertItems compares each item with one of its own kind, because a list can hold several kinds.
-func (c *comparison) convertItems(at place, got, want []any) (any, error) {
+func (c *comparison) convertItems(at place, got, want []any) any {
 	if len(want) == 0 {
-		return decodeAs(got, reflect.TypeFor[any]())
+		return c.untyped(at, got)
 	}
 	items := make([]any, len(got))
 	for i, item := range got {
@@ -175,35 +212,32 @@ func (c *comparison) convertItems(at place, got, want []any) (any, error) {
 		if i >= len(want) || !hasSameKind(want[i]) {
 			model = max(slices.IndexFunc(want, hasSameKind), 0)
 		}
-		var err error
-		if items[i], err = c.convert(at.item(i, model), item, want[model]); err != nil {
-			return nil, err
-		}
+		items[i] = c.convert(at.item(i, model), item, want[model])
 	}
-	return items, nil
+	return items
 }
 
 // convertFields lets the operator leave out a field that's empty in the sample too.
-func (c *comparison) convertFields(at place, got, want map[string]any) (any, error) {
-	enteredAs, err := c.pairFields(at, got, want)
-	if err != nil {
-		return nil, err
-	}
+func (c *comparison) convertFields(at place, got, want map[string]any) any {
+	enteredAs, unexpected := c.pairFields(at, got, want)
 	fields := make(map[string]any, len(got))
+	for _, name := range unexpected {
+		fields[name] = c.differs(got[name], "%s has the unexpected field %q", at, name)
+	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		entered, isGiven := enteredAs[name]
-		switch {
-		case isGiven && got[entered] != nil:
-			if fields[entered], err = c.convert(at.field(name), got[entered], want[name]); err != nil {
-				return nil, err
-			}
-		case !isEmptyValue(want[name]):
-			return nil, fmt.Errorf("%s lacks the field %q", at, name)
-		case isGiven:
+		if isGiven && got[entered] != nil {
+			fields[entered] = c.convert(at.field(name), got[entered], want[name])
+			continue
+		}
+		if isGiven {
 			fields[entered] = nil
 		}
+		if !isEmptyValue(want[name]) {
+			c.differs(nil, "%s lacks the field %q", at, name)
+		}
 	}
-	return fields, nil
+	return fields
 }
 
 // pairFields maps each of the sample's field names to the operator's. A map's keys must be exact, and
@@ -214,12 +248,11 @@ func (c *comparison) convertFields(at place, got, want map[string]any) (any, err
 // a name such as TransferID as transfer_id, and one more name may then differ entirely. If those aren't
 // the type's names, the step refuses the result and its call is listed again, whereas a whole call's
 // result would stay unreadable without anyone noticing.
-func (c *comparison) pairFields(at place, got, want map[string]any) (map[string]string, error) {
+func (c *comparison) pairFields(at place, got, want map[string]any) (enteredAs map[string]string, unexpected []string) {
 	isStruct := len(at.inSample) == 0 && !strings.HasPrefix(c.Type, "map[") && c.Type != "interface {}"
 	allowsJSONNames := isStruct && c.allowsJSONNames && c.types != nil
 	missing := slices.Sorted(maps.Keys(want))
-	enteredAs := make(map[string]string, len(got))
-	var unexpected []string
+	enteredAs = make(map[string]string, len(got))
 	usesJSONNames := false
 
 	for _, name := range slices.Sorted(maps.Keys(got)) {
@@ -241,13 +274,10 @@ func (c *comparison) pairFields(at place, got, want map[string]any) (map[string]
 		missing = slices.Delete(missing, i, i+1)
 	}
 
-	switch {
-	case usesJSONNames && len(unexpected) == 1 && len(missing) == 1:
-		enteredAs[missing[0]] = unexpected[0]
-	case len(unexpected) > 0:
-		return nil, fmt.Errorf("%s has the unexpected field %q", at, unexpected[0])
+	if usesJSONNames && len(unexpected) == 1 && len(missing) == 1 {
+		enteredAs[missing[0]], unexpected = unexpected[0], nil
 	}
-	return enteredAs, nil
+	return enteredAs, unexpected
 }
 
 const zeroTime = "0001-01-01T00:00:00Z"

@@ -140,7 +140,7 @@ func TestMessageAboutStepNamesKeepsTheFailedCallFromPayingAgain(t *testing.T) {
 
 		if follows {
 			must(s.bank.pay("manually", "B"))
-			s.resolveKey("batch", "--succeeded", "null", "--no-check")
+			s.resolveKey("batch", "--succeeded", "null", "--no-check", "--skip-steps")
 		}
 		testenv.Must(t, payBoth("pay A", "pay B"))
 		return s.bank.charges()

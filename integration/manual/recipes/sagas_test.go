@@ -100,8 +100,8 @@ func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	}{
 		"not run, unpaid": {lostRequest, []string{"--not-run"}, "", "reserve, book", "tea", http.StatusOK},
 		"not run, paid":   {lostReply, []string{"--not-run"}, "", "reserve, book", "tea", http.StatusOK},
-		"succeeded":       {lostReply, []string{"--no-check", "--succeeded", `"id of tea"`}, "book", "reserve, book", "tea", http.StatusOK},
-		"failed":          {lostRequest, []string{"--no-check", "--failed", "canceled"}, "release", "reserve, release", "", http.StatusGone},
+		"succeeded":       {lostReply, []string{"--skip-steps", "--no-check", "--succeeded", `"id of tea"`}, "book", "reserve, book", "tea", http.StatusOK},
+		"failed":          {lostRequest, []string{"--skip-steps", "--failed", "canceled"}, "release", "reserve, release", "", http.StatusGone},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -202,13 +202,16 @@ func TestConsoleComparesAResultWithTheFunctionsOthers(t *testing.T) {
 		testenv.Must(t, testenv.ErrorOf(s.payOut(t.Context(), payout{"bob", "p8", 900})))
 
 		record := openConsole(t, store).find("p7").want(http.StatusOK, "A recent result", "tr_9")
-		for action, refusal := range map[string]string{"succeeded": `step "pay" instead`, "step-succeeded": `unexpected field "Ident"`} {
+		for action, refusal := range map[string][]string{
+			"succeeded": {`step "pay" instead`, "End the call anyway"}, "step-succeeded": {`unexpected field "Ident"`, "record it anyway"},
+		} {
 			record.submit("action", action, "result", `{"Ident":"tr_1","Cents":500}`, "confirmed", "yes").
-				want(http.StatusUnprocessableEntity, refusal, "record it anyway")
+				want(http.StatusUnprocessableEntity, refusal...)
 		}
 		record.submit("action", "response", "code", "201", "override", "yes").want(http.StatusUnprocessableEntity, "doesn't belong to an HTTP request")
 		record.submit("action", "step-succeeded", "result", `{"id":"tr_1","cents":500}`).want(http.StatusOK, "A recent result")
-		record.submit("action", "succeeded", "result", `{"ID":"tr_1"}`, "override", "yes").submit().want(http.StatusOK, "Result recorded", "By an operator")
+		record.submit("action", "succeeded", "result", `{"ID":"tr_1"}`, "override", "yes", "skip", "yes").
+			submit().want(http.StatusOK, "Result recorded", "By an operator")
 	})
 }
 

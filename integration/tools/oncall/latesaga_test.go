@@ -1,15 +1,18 @@
 package oncall_test
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const shortWindow = 20 * time.Millisecond
@@ -51,4 +54,27 @@ func TestNotRunWithoutASettledStepDoesNotLiftAnUnfinishedSagasWindow(t *testing.
 		wantError(t, s.proceed(), idem.ErrOutcomeUnknown, "")
 		s.wantEffects("reserve", "pay")
 	})
+}
+
+func TestOperatorIsWarnedBeforeEndingACallThatFailedInItsFirstStep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		s := start(t, store, func(ctx context.Context, s *service) (transfer, error) { return s.pay(ctx, "pay") }, idem.WithRerunWindow(time.Hour))
+		_ = s.call()
+		time.Sleep(2 * time.Hour)
+		openConsole(t, store).find(annsPayout.key()).submit("action", "failed", "failure", "declined").want(http.StatusOK, "will never run")
+	})
+}
+
+func TestOverrideForAResultDoesNotEndASaga(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	s := stalled(t, store, reservePayAndBook)
+	whole := []string{"action", "succeeded", "result", `{"ID":"tr_1","Cents":500}`}
+	record := openConsole(t, store).find(annsPayout.key())
+	record.submit(append(whole, "override", "yes")...).want(http.StatusUnprocessableEntity, "skip the rest of its function", `name="skip"`)
+	record.submit(append(whole, "skip", "yes")...).want(http.StatusUnprocessableEntity, "o other result").
+		submit(append(whole, "skip", "yes", "override", "yes")...).submit().want(http.StatusOK, "Result recorded")
+	testenv.Must(t, s.call())
 }

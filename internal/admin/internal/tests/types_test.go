@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -125,5 +126,46 @@ func TestStoredFormOfATypedCopyDoesNotChange(t *testing.T) {
 	stored, err := engine.Inspect(t.Context(), d, lost.Stored)
 	if got := hex.EncodeToString(stored.Record.Outcome); err != nil || got != want {
 		t.Errorf("got %s and %v, want %s", got, err, want)
+	}
+}
+
+type extras struct {
+	ID    string
+	Meta  map[string]any
+	Lines []any
+	Fee   *int
+}
+
+func TestNumberNeedsASampleThatShowsItsType(t *testing.T) {
+	t.Parallel()
+	const unknown = "type of its numbers is unknown"
+	wantVerdicts(t, unknownAmong(t, []extras{{ID: "ch_1", Lines: []any{}}}), map[string]string{
+		`{"ID":"ch_2","Meta":{"cents":500}}`: unknown, `{"ID":"ch_2","Lines":[500]}`: unknown, `{"ID":"ch_2","Fee":5.5}`: unknown,
+		`{"ID":"ch_2","Meta":{"note":"gift"},"Lines":["tea"]}`: "",
+	})
+}
+
+func TestNumberKeepsItsTypeDespiteAnEmptierSampleOrAnOverride(t *testing.T) {
+	t.Parallel()
+	withOverride := found(t, `{"ID":"ch_3","Meta":{"cents":500,"note":"gift"}}`).Unchecked()
+	for _, f := range []admin.Finding{found(t, `{"ID":"ch_3","Meta":{"cents":500}}`), withOverride} {
+		synctest.Test(t, func(t *testing.T) {
+			d, s := memory(t)
+			op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+			call := func(key string, meta map[string]any, err error) (extras, error) {
+				time.Sleep(time.Second)
+				return idem.Execute(t.Context(), key, func(context.Context) (extras, error) { return extras{ID: key, Meta: meta}, err }, idem.On(op))
+			}
+			_, _ = call("older", map[string]any{"cents": 1}, nil)
+			_, _ = call("newer", nil, nil)
+			_, _ = call("lost", nil, context.DeadlineExceeded)
+
+			lost := show(t, s, "lost")
+			review, err := s.Review(t.Context(), &lost, f, admin.Unattended)
+			testenv.Must(t, errors.Join(err, s.Resolve(t.Context(), lost, review.Finding, why)))
+			if got, err := call("lost", nil, errDeclined); err != nil || got.Meta["cents"] != 500 {
+				t.Errorf("got a %T and %v, want the int 500", got.Meta["cents"], err)
+			}
+		})
 	}
 }
