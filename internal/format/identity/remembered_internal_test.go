@@ -1,0 +1,16 @@
+package identity
+
+import (
+	"testing"
+)
+
+func TestHasherRemembersALimitedNumberOfHashes(t *testing.T) {
+	t.Parallel()
+	h := newHasherTaking(0)
+	for n := range 2*maxRememberedHashes + 1 {
+		h.hash(login(n), make([]byte, saltSize))
+	}
+	if n := len(h.remembered); n > maxRememberedHashes {
+		t.Errorf("got %d hashes, want at most %d", n, maxRememberedHashes)
+	}
+}
