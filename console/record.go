@@ -80,7 +80,9 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 		page.Problem = "Nothing was changed. " + errorSentence(problem)
 	}
 	if query.Has("purpose") {
-		page.StepKey = newStepKey(&record, query)
+		if page.StepKey, err = h.newStepKey(r.Context(), &record, query); err != nil {
+			return response{}, err
+		}
 	}
 
 	// The page's forms are for the record as it is now, so an earlier decision must not carry over.

@@ -17,7 +17,7 @@ import (
 // keeps what else the query asked the page to show.
 func addressOf(r *admin.Record, query url.Values) string {
 	kept := url.Values{"seen": {fmt.Sprintf("%d %s %s", r.Fence, r.Status, r.Revision)}}
-	for _, name := range []string{"done", "at", "steps", "purpose", "in-step"} {
+	for _, name := range []string{"done", "at", "steps", "purpose", "in-step", "outside-steps"} {
 		if query.Has(name) {
 			kept[name] = query[name]
 		}

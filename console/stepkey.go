@@ -1,6 +1,8 @@
 package console
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -10,16 +12,33 @@ import (
 )
 
 // stepKey is the key that a record's function would have sent to a provider.
-type stepKey struct{ Purpose, Step, Key string }
+type stepKey struct {
+	Purpose, Step string
+	IsOutside     bool   // the user says that the function called StepKey outside its steps
+	Key           string // empty if the user has to name a step first
+	Warning       string
+}
 
-func newStepKey(r *admin.Record, query url.Values) *stepKey {
-	k := &stepKey{Purpose: query.Get("purpose"), Step: query.Get("in-step")}
+func (h *handler) newStepKey(ctx context.Context, r *admin.Record, query url.Values) (*stepKey, error) {
+	k := &stepKey{Purpose: query.Get("purpose"), Step: query.Get("in-step"), IsOutside: query.Get("outside-steps") != ""}
+	if k.IsOutside {
+		k.Step = "" // the form fills it in
+	}
 	var steps []string
 	if k.Step != "" {
 		steps = []string{k.Step}
 	}
+
+	var err error
+	if !k.IsOutside {
+		k.Warning, err = h.store.CheckStepKeys(ctx, []admin.Record{*r}, steps)
+	}
+	if errors.Is(err, admin.ErrStepNeeded) {
+		k.Warning = errorSentence(err) + " Enter the step that called StepKey, or select “outside its steps” if none did."
+		return k, nil
+	}
 	k.Key = identity.DownstreamKey(r.Stored, k.Purpose, steps)
-	return k
+	return k, err
 }
 
 // showStepKey reopens a record's page with the purpose and step from its form. The form carries that
@@ -27,7 +46,8 @@ func newStepKey(r *admin.Record, query url.Values) *stepKey {
 func showStepKey(r *http.Request) response {
 	form := r.URL.Query()
 	query, _ := url.ParseQuery(strings.TrimPrefix(form.Get("page"), "record?")) // a malformed one finds no record
-	query.Set("purpose", form.Get("purpose"))
-	query.Set("in-step", form.Get("in-step"))
+	for _, name := range []string{"purpose", "in-step", "outside-steps"} {
+		query.Set(name, form.Get(name))
+	}
 	return response{redirect: "record?" + query.Encode() + "#step-key"}
 }

@@ -44,7 +44,7 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	case r.Status == admin.Waiting && r.Call != nil:
 		add("since", "waiting for %s", now.Sub(r.Call.StoredAt))
 	default:
-		add("since", "began %s ago, no end recorded", now.Sub(r.ClaimedAt))
+		add("since", "began %s ago, no end recorded", now.Sub(r.Began))
 	}
 	switch {
 	case r.LifeLeft == driver.RetainForever:

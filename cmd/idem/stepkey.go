@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -11,7 +12,10 @@ import (
 
 const stepKeyHelp = `--purpose computes the key that Attempt.StepKey returns for that purpose. idem doesn't know what the function really
 sent, and a misspelled purpose or step also yields a key, which the provider has never seen. Check that at least some
-of the keys match the provider's before you record --not-run, or you may pay twice.`
+of the keys match the provider's before you record --not-run, or you may pay twice.
+
+Each step has its own keys, so for a call with steps, --purpose requires --step. If the function really obtained its
+key outside its steps, or from Attempt.DownstreamKey, pass --outside-steps instead.`
 
 // stepKeyFlags holds --purpose and --step, which recompute the key that a function sent to a
 // provider, so that an operator can look up the request there.
@@ -19,6 +23,7 @@ type stepKeyFlags struct {
 	cmd     *cobra.Command
 	purpose string
 	steps   []string
+	outside bool
 }
 
 func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
@@ -26,6 +31,7 @@ func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
 	cmd.Flags().StringVar(&f.purpose, "purpose", "", purposeUsage)
 	cmd.Flags().StringArrayVar(&f.steps, "step", nil,
 		"with --purpose, the step that called Attempt.StepKey; repeat it for nested steps, outermost first")
+	cmd.Flags().BoolVar(&f.outside, "outside-steps", false, "with --purpose, the function has steps, but called Attempt.StepKey outside them")
 	return f
 }
 
@@ -34,10 +40,28 @@ func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
 func (f *stepKeyFlags) isRequested() bool { return f.cmd.Flags().Changed("purpose") }
 
 func (f *stepKeyFlags) check() error {
-	if len(f.steps) > 0 && !f.isRequested() {
+	switch {
+	case len(f.steps) > 0 && !f.isRequested():
 		return errors.New("--step requires --purpose")
+	case f.outside && (!f.isRequested() || len(f.steps) > 0):
+		return errors.New("--outside-steps requires --purpose, and can't be combined with --step")
 	}
 	return nil
+}
+
+// checkAgainst refuses, or warns about, keys that the calls probably didn't send.
+func (f *stepKeyFlags) checkAgainst(s *admin.Store, calls ...admin.Record) error {
+	if !f.isRequested() || f.outside {
+		return nil
+	}
+	warning, err := s.CheckStepKeys(f.cmd.Context(), calls, f.steps)
+	if errors.Is(err, admin.ErrStepNeeded) {
+		return fmt.Errorf("%w; add --step with the step that called StepKey, or --outside-steps if none did", err)
+	}
+	if warning != "" {
+		_, _ = fmt.Fprintln(f.cmd.ErrOrStderr(), "Warning:", warning)
+	}
+	return err
 }
 
 func (f *stepKeyFlags) keyOf(r *admin.Record) string {

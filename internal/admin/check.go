@@ -100,7 +100,10 @@ func checkIsResponse(result []byte) error {
 
 // withTypesOf is for a result with an override, which still takes whatever types the samples show.
 func (s Samples) withTypesOf(result []byte, isStep bool) Samples {
-	s.typed, _ = s.checkShape(result, isStep)
+	var err error
+	if s.typed, err = s.checkShape(result, isStep); errors.Is(err, ErrUnlike) || errors.Is(err, errEmptyResult) {
+		s.waived = err
+	}
 	return s
 }
 

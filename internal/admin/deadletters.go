@@ -204,9 +204,11 @@ func (all DeadLetters) Where(keep func(*DeadLetter) bool) (kept DeadLetters) {
 	return kept
 }
 
-// Containing returns the dead letters whose error contains text.
+// Containing returns the dead letters whose error contains text, as stored or as it's shown.
 func (all DeadLetters) Containing(text string) DeadLetters {
-	return all.Where(func(d *DeadLetter) bool { return strings.Contains(d.Error, text) })
+	return all.Where(func(d *DeadLetter) bool {
+		return strings.Contains(d.Error, text) || strings.Contains(Printable(d.Error), text)
+	})
 }
 
 // Skipped returns the dead letters that [Store.RetryDeadLetters] leaves alone.

@@ -49,6 +49,11 @@ func isShortened(s string) bool {
 	return len(s) == driver.MaxKeyPart && hashSuffixPattern.MatchString(s)
 }
 
+// keptOf returns what a shortened name has kept of the original.
+func keptOf(shortened string) string {
+	return strings.TrimRight(shortened[:strings.LastIndexByte(shortened, '~')], "~")
+}
+
 // stepGenerationPattern matches the generation that sits between the key and the path in a step's
 // ID.
 var stepGenerationPattern = regexp.MustCompile(`,1\d:\d{15,},\d+:\d+:`)

@@ -20,7 +20,8 @@ type Overview struct {
 	Scanned   int         // how many records were read
 	Partial   bool        // the store has more records than were read
 
-	Unknown int // the unknown outcomes in Urgent
+	Unknown     int            // the unknown outcomes in Urgent
+	DeadLetters map[string]int // by operation; Counts has an entry for each of those operations
 
 	// These are false if the server found all such records, even though the rest is Partial.
 	UnknownPartial, DeadLettersPartial bool
@@ -56,14 +57,18 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 		return Overview{}, err
 	}
 
+	o.DeadLetters = make(map[string]int)
 	for i := range deadLetters {
-		o.jobs.addDeadLetter(&deadLetters[i].Record)
+		job := &deadLetters[i].Record
+		o.jobs.addDeadLetter(job)
+		o.DeadLetters[operationOf(job.Key)]++
+		o.countsOf(job.Key)
 	}
 	o.Urgent, o.Running, o.Functions = sortByUrgency(o.Urgent), sortByUrgency(o.Running), o.jobs.sorted()
 	for i := range o.Urgent {
 		if r := &o.Urgent[i]; r.Status == Unknown {
 			o.Unknown++
-			o.count(r.Stored, Unknown)
+			o.countsOf(r.Stored)[Unknown]++
 		}
 	}
 	return o, nil
@@ -107,12 +112,13 @@ func (o *Overview) addUnknown(records []driver.Record) {
 	}
 }
 
-func (o *Overview) count(key driver.Key, status Status) {
+// countsOf returns the counts of the key's operation, which it adds to Counts if necessary.
+func (o *Overview) countsOf(key driver.Key) map[Status]int {
 	operation := operationOf(key)
 	if o.Counts[operation] == nil {
 		o.Counts[operation] = make(map[Status]int)
 	}
-	o.Counts[operation][status]++
+	return o.Counts[operation]
 }
 
 func (o *Overview) add(records []driver.Record) {
@@ -126,7 +132,7 @@ func (o *Overview) add(records []driver.Record) {
 		o.Backlog.add(r)
 		o.jobs.addIfWaiting(r, &found)
 		if found.Status != Unknown { // those may be found twice, so they're counted at the end
-			o.count(r.Key, found.Status)
+			o.countsOf(r.Key)[found.Status]++
 		}
 
 		switch found.Status {

@@ -17,8 +17,17 @@ type Review[F any] struct {
 	Finding  F        // the finding to record, whose result now has the types of the function's others
 	Sample   *Outcome // a recent result to compare with, or nil; it's also set along with an error
 	Warnings []string
+	Waived   error // what looks wrong with a result that has an override, or nil; it may wrap [ErrUnlike]
 
 	FailsRequest bool // Warnings includes [FailedRequestWarning]
+}
+
+// WaivedWarning describes Waived, or returns "" if that's nil.
+func (r *Review[F]) WaivedWarning() string {
+	if r.Waived == nil {
+		return ""
+	}
+	return "You overrode this check: " + Printable(r.Waived.Error()) + "."
 }
 
 // Audience says whether anyone sees a [Review] before its finding is recorded.
@@ -42,7 +51,7 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 		}
 	}
 	samples, err := s.Check(ctx, r, f)
-	review.Sample = samples.Recent()
+	review.Sample, review.Waived = samples.Recent(), samples.waived
 	if err != nil {
 		return review, err
 	}
@@ -96,7 +105,7 @@ func (s *Store) ReviewStep(ctx context.Context, r *Record, f StepFinding) (Revie
 	if samples.typed != nil {
 		f.outcome = outcome.TypedFromOperator(f.result, samples.typed)
 	}
-	return Review[StepFinding]{Finding: f, Sample: samples.Recent()}, err
+	return Review[StepFinding]{Finding: f, Sample: samples.Recent(), Waived: samples.waived}, err
 }
 
 // SkipsStepsError is an [ErrDoubtful] for an outcome that would end a resumable call, although the

@@ -16,35 +16,49 @@ const minKeptOfPart = 32
 
 // isSimilarKey reports whether typed, without surrounding spaces or quotes, is the stored ID or one
 // part of an idem.JoinKey. The ID's own surrounding spaces are ignored too, because no one sees them,
-// and so is a JoinKey's last comma, which looks like punctuation.
+// and so is a JoinKey's last comma, which looks like punctuation. typed may have the escapes that
+// [Printable] adds.
 func isSimilarKey(id, typed string) bool {
 	typed = strings.Trim(typed, pastedWithKey)
+	return resembles(id, typed) || strings.Contains(typed, `\`) && (Printable(id) == typed || resembles(id, unescape(typed)))
+}
+
+// unescape reverses [Printable], or returns "" if text has a backslash that doesn't begin an escape.
+func unescape(text string) string {
+	text, _ = strconv.Unquote(`"` + strings.ReplaceAll(text, `"`, `\"`) + `"`)
+	return text
+}
+
+func resembles(id, typed string) bool {
 	if typed == "" || !strings.Contains(id, typed[:min(len(typed), minKeptOfPart)]) {
 		return false
 	}
-	return strings.TrimSpace(id) == storedID(typed) || id == storedID(typed+",") || hasPart(id, typed)
+	if strings.TrimSpace(id) == storedID(typed) || id == storedID(typed+",") {
+		return true
+	}
+	if isShortened(id) {
+		return hasPart(keptOf(id), typed, true)
+	}
+	return hasPart(id, typed, false)
 }
 
-// hasPart reports whether id is a joined key with this part. Where a shortened ID cuts a part off,
-// the part's length and what's left of it have to do.
-func hasPart(id, part string) bool {
-	rest, isCut := id, isShortened(id)
-	if isCut {
-		rest = strings.TrimRight(id[:strings.LastIndexByte(id, '~')], "~")
-	}
+// hasPart reports whether key is a joined key with this part, at any depth. Where a shortened ID cuts
+// a part off, the part's length and what's left of it have to do.
+func hasPart(key, part string, isCut bool) bool {
 	found := false
-	for rest != "" {
+	for rest := key; rest != ""; {
 		length, text, _ := strings.Cut(rest, ":")
 		n, err := strconv.Atoi(length)
 		switch {
 		case err != nil || n < 0:
 			return false
 		case n >= len(text):
-			return isCut && (found || n == len(part) && len(text) >= min(n, minKeptOfPart) && strings.HasPrefix(part, text))
+			isStartOfPart := n == len(part) && len(text) >= min(n, minKeptOfPart) && strings.HasPrefix(part, text)
+			return isCut && (found || isStartOfPart || hasPart(text, part, true))
 		case text[n] != ',':
 			return false
 		}
-		found = found || text[:n] == part
+		found = found || text[:n] == part || hasPart(text[:n], part, false)
 		rest = text[n+1:]
 	}
 	return found
