@@ -1,9 +1,7 @@
-// Package syntax reads text files, durations, variables and routes as people write them.
+// Package syntax reads durations, variables and routes as people write them.
 package syntax
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -11,28 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 )
-
-// Text converts a text file's contents to UTF-8 without a byte-order mark. It also accepts files
-// marked as UTF-16, which Windows PowerShell writes.
-func Text(file []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(file, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(file, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(file, []byte("\ufeff"))
-	}
-
-	units := make([]uint16, 0, len(file)/2)
-	for rest := file[2:]; len(rest) >= 2; rest = rest[2:] {
-		units = append(units, order.Uint16(rest))
-	}
-	return []byte(string(utf16.Decode(units)))
-}
 
 // Word normalizes the value of an enumerated setting to the manual's spelling, which is lowercase
 // and hyphenated, with no surrounding spaces. For example, "AT_MOST_ONCE" becomes "at-most-once".

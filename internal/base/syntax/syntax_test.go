@@ -7,15 +7,6 @@ import (
 	"github.com/idem-go/idem/internal/base/syntax"
 )
 
-func TestTextIsReadAsEditorsSaveIt(t *testing.T) {
-	t.Parallel()
-	for _, file := range []string{"ä\n", "\ufeffä\n", "\xff\xfe\xe4\x00\n\x00", "\xfe\xff\x00\xe4\x00\n"} {
-		if got := string(syntax.Text([]byte(file))); got != "ä\n" {
-			t.Errorf("%q: got %q, want %q", file, got, "ä\n")
-		}
-	}
-}
-
 func TestDurationsHaveDaysAndWeeks(t *testing.T) {
 	t.Parallel()
 	for text, hours := range map[string]float64{"7d": 168, "1.5d": 36, "1w1d1h": 193, "60m": 1, "0": 0, " 7 D ": 168, "1H 30M": 1.5} {
