@@ -24,7 +24,7 @@ type Shipment struct{ OrderID, Address string }
 // isStored reports whether any column of idem's table contains the text.
 func isStored(t *testing.T, db *sql.DB, text string) bool {
 	t.Helper()
-	rows, err := db.QueryContext(t.Context(), "SELECT * FROM idem_records")
+	rows, err := db.QueryContext(t.Context(), "SELECT * FROM idem_records") //nolint:unqueryvet // a column that is added later counts too
 	testenv.Must(t, err)
 	defer rows.Close()
 	columns, err := rows.Columns()
