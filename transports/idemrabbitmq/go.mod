@@ -2,7 +2,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270105164045-420cd9af3ae7
+require github.com/idem-go/idem v0.0.0-20270105191233-d14275d4278d
 
 require github.com/rabbitmq/amqp091-go v1.10.0
 
