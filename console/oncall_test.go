@@ -26,6 +26,7 @@ func TestPageNeverSilentlyComputesTheWrongKeyForACallWithSteps(t *testing.T) {
 
 	for query, want := range map[string]string{
 		"in-step=": "Enter the step", "in-step=pay": inside, "in-step=Pay": "stopped in", "outside-steps=yes": outside,
+		"in-step=pay&outside-steps=yes": outside,
 	} {
 		p := s.get("step-key?purpose=payout&" + query + "&" + s.get(lostRecord).form().Encode())
 		if !p.says(want) || p.says(outside) != (want == outside) {
@@ -80,5 +81,8 @@ func TestReversedTimesAreRefused(t *testing.T) {
 	_, d := payments(t)
 	if p := open(t, d).get("records?since=1h&until=2h"); p.status != http.StatusBadRequest || !p.says("must be earlier") {
 		t.Errorf("got %d and %s, want an error about the times", p.status, p.body)
+	}
+	if p := open(t, d).get("records?since=2h&until=1h"); p.status != http.StatusOK {
+		t.Errorf("got %d and %s for times in the right order, want the list", p.status, p.body)
 	}
 }

@@ -2,11 +2,16 @@ package console_test
 
 import (
 	"context"
+	"strconv"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 // longerThanAScan is a store whose records are followed by as many empty pages as a [large] one
@@ -34,6 +39,35 @@ func TestPartialCountIsShownAsALowerBound(t *testing.T) {
 	}
 	if all := s.get("?all=yes"); !all.says(">2 unknown<") || all.says("at least") {
 		t.Errorf("want exactly 2 unknown, but got %s", all.body)
+	}
+}
+
+// filtering is a store whose server can search for unknown outcomes.
+type filtering struct {
+	longerThanAScan
+	traits.Holder
+}
+
+func TestCountOfUnknownOutcomesIsExactIfTheServerCanSearchForThem(t *testing.T) {
+	t.Parallel()
+	op, d := payments(t)
+	lose(t, op, "pay-1")
+	pay(t, op, "pay-2", nil)
+	s := open(t, filtering{longerThanAScan{d}, traits.Hold(traits.Traits{IndexesUnknown: true})})
+	s.get("").want(t, map[string]bool{">2 unknown<": true, ">at least 1 succeeded<": true})
+}
+
+func TestOverviewShowsOnlyTheFirstRunningCalls(t *testing.T) {
+	t.Parallel()
+	_, d := payments(t)
+	for i := range 23 {
+		testenv.Must(t, testenv.ErrorOf(d.Claim(t.Context(), driver.ClaimParams{
+			Key: driver.Key{Scope: "payments", ID: strconv.Itoa(i)}, Token: driver.Token{1}, Format: 1, Guarantee: driver.AtLeastOnce,
+			Lease: time.Hour, OnLapse: driver.TakeOver, Retention: time.Hour,
+		})))
+	}
+	if p := open(t, d).get(""); strings.Count(p.body, `href="record?`) != 20 || !p.says(">3 more<") {
+		t.Errorf("want 20 calls and a link to 3 more, but got %s", p.body)
 	}
 }
 

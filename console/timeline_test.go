@@ -29,12 +29,14 @@ func TestTimelineSaysHowLongARecordHasExistedAndIsKept(t *testing.T) {
 			Lease: 3 * time.Hour, OnLapse: driver.TakeOver, Retention: time.Hour,
 		})
 		testenv.Must(t, err)
+		lose(t, stores.Operation(t, "payments", d, idem.AtLeastOnce), "released")
 		time.Sleep(2 * time.Hour)
 		testenv.Must(t, op.Resolve(t.Context(), "settled", idem.Succeeded("ch_9")))
 		for key, says := range map[string][]string{
-			"settled": {"outcome recorded after 2 hours", "succeeded for 0s"},
-			"lost":    {"became unknown after 0s", "unknown for 2 hours", "kept forever"},
-			"running": {"running for 2 hours", "lease expires in 1 hour"},
+			"settled":  {"outcome recorded after 2 hours", "succeeded for 0s"},
+			"released": {"began 2 hours ago, no end recorded"},
+			"lost":     {"became unknown after 0s", "unknown for 2 hours", "kept forever"},
+			"running":  {"running for 2 hours", "lease expires in 1 hour"},
 		} {
 			answer := httptest.NewRecorder()
 			pages.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/record?scope=payments&key="+key, http.NoBody))
