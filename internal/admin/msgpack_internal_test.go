@@ -5,6 +5,16 @@ import (
 	"testing"
 )
 
+func TestMessagePackIsShownOnlyIfItIsOneValueWithAtMostOneTypeTag(t *testing.T) {
+	t.Parallel()
+	tag := string(typeTagPrefix) + "\xff" // of a type that only a later release knows
+	for data, want := range map[string]string{tag + "\x05": "5", tag + tag + "\x05": "", tag: "", "\x05\x05": ""} {
+		if got, _, err := fromMessagePack([]byte(data)); string(got) != want || (err != nil) != (want == "") {
+			t.Errorf("%x: got %s and %v, want %q, or an error if that's empty", data, got, err, want)
+		}
+	}
+}
+
 func TestMapsNestedAsKeysDoNotGrowWithoutLimit(t *testing.T) {
 	t.Parallel()
 	for depth, shown := range map[int]bool{2: true, 20: false} {

@@ -38,6 +38,7 @@ func TestOperatorIsWarnedOnlyOfTheRisksOfTheirFinding(t *testing.T) {
 		"resumed early":              {record: admin.Record{Status: admin.Unfinished, Steps: steps, Input: new(admin.Outcome)}, finding: notRun},
 		"corrected to not run":       {record: admin.Record{Status: admin.Failed}, finding: notRun, want: []string{compensated}},
 		"job corrected to not run":   {record: job, finding: notRun, want: []string{"won't run it again", compensated}},
+		"success of a running call":  {record: admin.Record{Status: admin.Running, Input: new(admin.Outcome)}, finding: success},
 		"no finding":                 {record: admin.Record{Status: admin.Unknown, Steps: steps}},
 	} {
 		if got := c.record.Warnings(c.finding, c.failsRequest); !slices.EqualFunc(got, c.want, strings.Contains) {

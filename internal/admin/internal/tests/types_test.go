@@ -50,7 +50,8 @@ func TestValuesInAnInterfaceKeepTheTypesOfTheSample(t *testing.T) {
 		"int": 500, "float": 500.0, "int64": int64(1<<62 + 1), "uint8": uint8(7), "float32": float32(1.5), "nil": nil,
 		"at": time.Date(2027, 1, 5, 9, 0, 0, 0, time.UTC), "wait": time.Minute, "bytes": []byte("abc"), "number": json.Number("1.10"),
 		"raw": json.RawMessage(`{"a":1}`), "names": []string{"gift"}, "mixed": []any{"a", 2, 2.0},
-		"rows": []map[string]any{{"cents": int32(5)}}, "counts": map[string]int{"a": 1},
+		"rows": []map[string]any{{"cents": int32(5)}, nil}, "counts": map[string]int{"a": 1},
+		"no names": []string{}, "nested": map[string]any{"cents": 5, "note": nil},
 	}
 	type receipt struct {
 		ID     string `json:"receipt"`
@@ -81,6 +82,36 @@ func TestResultMustHaveTheIntegersAndTimesOfTheSample(t *testing.T) {
 	wantVerdicts(t, unknownAmong(t, []map[string]any{{"cents": int8(1)}}), map[string]string{
 		`{"cents":5}`: "", `{"cents":500}`: "doesn't fit the type int8", `{"Cents":5}`: `unexpected field "Cents"`,
 	})
+	wantVerdicts(t, unknownAmong(t, []uint64{1}), map[string]string{`18446744073709551615`: ""})
+	wantVerdicts(t, unknownAmong(t, []string{"2027-01-05T09:00:00Z"}), map[string]string{`"Tuesday"`: ""})
+}
+
+func TestResultIsReplayedAsItWasEnteredEvenIfItDiffersFromTheSample(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	for _, c := range []struct {
+		sample, want any
+		entered      admin.Finding
+	}{
+		{[]any{"a", 2}, []any{3, "b", 4}, found(t, `{"v":[3,"b",4]}`)},
+		{object{"cents": 1, "note": ""}, object{"cents": 5}, found(t, `{"v":{"cents":5}}`)},
+		{[]object{{"cents": 1}}, []any{"gift"}, found(t, `{"v":["gift"]}`).Unchecked()},
+	} {
+		d, s := memory(t)
+		op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+		call := func(key string, err error) (object, error) {
+			return idem.Execute(t.Context(), key, func(context.Context) (object, error) { return object{"v": c.sample}, err }, idem.On(op))
+		}
+		_, _ = call("paid", nil)
+		_, _ = call("lost", context.DeadlineExceeded)
+
+		lost := show(t, s, "lost")
+		review, err := s.Review(t.Context(), &lost, c.entered, admin.Unattended)
+		testenv.Must(t, errors.Join(err, s.Resolve(t.Context(), lost, review.Finding, why)))
+		if got, err := call("lost", errDeclined); err != nil || !reflect.DeepEqual(got["v"], c.want) {
+			t.Errorf("got %#v and %v, want %#v", got["v"], err, c.want)
+		}
+	}
 }
 
 func TestStepIsComparedWithOtherTenantsAndMayUseItsJSONNames(t *testing.T) {
@@ -102,6 +133,7 @@ func TestStepIsComparedWithOtherTenantsAndMayUseItsJSONNames(t *testing.T) {
 	for result, want := range map[string]error{
 		`{"TransferID":"tr_2","Cents":500}`: nil, `{"transfer_id":"tr_2","amount":500}`: nil,
 		`{"TransferID":"tr_2","cnts":500}`: admin.ErrUnlike, `{"transfer_id":"tr_2","amount":5.5}`: admin.ErrUnlike,
+		`{"transfer_id":"tr_2","value":500}`: nil, `{"transfer_id":"tr_2","amount":500,"fee":1}`: admin.ErrUnlike,
 	} {
 		f, err := admin.FoundStepSuccess("pay", []byte(result))
 		testenv.Must(t, err)
