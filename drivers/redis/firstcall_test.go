@@ -28,6 +28,7 @@ func TestFailoverBeforeTheFirstCallIsOnlyAnOutage(t *testing.T) {
 
 	address.Redirect(replica.addr())
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		testenv.Must(t, payments.Drain(t.Context())) // revoking a failed call's claim holds the key for a moment
 		err := shop.pay(t.Context(), 1)
 		if err == nil {
 			break

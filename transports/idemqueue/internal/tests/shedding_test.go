@@ -103,6 +103,7 @@ func TestMessagesThatAreAboutToTimeOutDoNotUseUpTheStore(t *testing.T) {
 
 // batchBacklog is 30 seconds of a store's work, in the batches that six consumers received.
 type batchBacklog struct {
+	op      *idem.Operation
 	handle  func(context.Context, []message) []idemqueue.Decision
 	batches [][]message
 
@@ -121,9 +122,9 @@ func newBatchBacklog(t *testing.T) *batchBacklog {
 	}
 
 	// Under AtMostOnce, an interrupted handler loses its message.
-	op := stores.Operation(t, "orders", overload.NewPool(t, 2, 50*time.Millisecond), idem.AtMostOnce, idem.WithLoadShedding(time.Second))
+	b.op = stores.Operation(t, "orders", overload.NewPool(t, 2, 50*time.Millisecond), idem.AtMostOnce, idem.WithLoadShedding(time.Second))
 	var err error
-	b.handle, err = idemqueue.BatchHandler(op, "charge", keyOf, func(ctx context.Context, m message) error {
+	b.handle, err = idemqueue.BatchHandler(b.op, "charge", keyOf, func(ctx context.Context, m message) error {
 		time.Sleep(100 * time.Millisecond)
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -195,6 +196,7 @@ func TestStopDoesNotWaitForTheMessagesAtTheGate(t *testing.T) {
 			time.AfterFunc(backlogAge, stop)
 
 			b.deliver(idemqueue.StopWithin(ctx, 20*time.Second), t, timeout)
+			testenv.Must(t, b.op.Drain(t.Context())) // the claims that the stop interrupted are released in the background
 			if took := time.Since(stopAt); took < 0 || took > 5*time.Second {
 				t.Errorf("with a timeout of %v, the stop took %v; want at most 5s", timeout, took)
 			}
