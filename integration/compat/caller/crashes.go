@@ -16,7 +16,7 @@ var ofCrashes = map[string]scenario{"job that crashed twice": jobThatCrashedTwic
 func jobThatCrashedTwice(ctx context.Context, p *play) (answer string) {
 	if p.first {
 		charged := make(chan struct{})
-		crashing := value(idem.New(idem.Alias(p.name), faults.WithLapsedLeases(p.store), idem.AtLeastOnce))
+		crashing := newOperation(idem.Alias(p.name), faults.WithLapsedLeases(p.store), idem.AtLeastOnce)
 		announce := value(idem.Later(crashing, "announce", eventID, func(ctx context.Context, _ event) error {
 			value(idem.Step(ctx, "charge", p.charge))
 			close(charged)

@@ -41,7 +41,7 @@ func stoppedSaga(settle func(context.Context, *idem.Operation, *play) error) sce
 		payOut := value(idem.Wrap(op, "pay out", eventID, func(ctx context.Context, _ event) (string, error) {
 			reserve := func() (string, error) { return idem.Step(ctx, "reserve", p.charge) }
 			if p.store.Capabilities().Guarantees.Has(idem.ExactlyOnce) {
-				ledger := value(idem.New("ledger", p.store, idem.ExactlyOnce))
+				ledger := newOperation("ledger", p.store, idem.ExactlyOnce)
 				reserve = func() (string, error) { return idem.StepOn(ctx, ledger, "reserve", p.charge) }
 			}
 			if _, err := reserve(); err != nil {

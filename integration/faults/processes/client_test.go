@@ -56,6 +56,7 @@ func serveUntilCrash(c crashingServer) error {
 	}
 	op, err := idem.New("payments", d, c.Guarantee)
 	check(err)
+	check(op.Verify(context.Background()))
 	protect, err := idemhttp.New(op, idemhttp.WithoutPrincipal(), idemhttp.WithLogger(slog.New(slog.DiscardHandler)))
 	check(err)
 	listener, err := net.FileListener(os.NewFile(3, "socket"))

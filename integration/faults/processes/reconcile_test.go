@@ -50,6 +50,9 @@ func charge(ctx context.Context, do task, d driver.Driver) error {
 	if err != nil {
 		return err
 	}
+	if err := op.Verify(ctx); err != nil { // otherwise, the call would fail if the check took five seconds
+		return err
+	}
 	got, err := idem.Execute(ctx, do.Key, pay(do), idem.On(op))
 	if err == nil && got != "receipt of "+do.Key {
 		err = fmt.Errorf("the call returned %q", got)

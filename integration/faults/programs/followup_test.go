@@ -69,7 +69,7 @@ func (w *world) newEvents(
 	if d.Capabilities().Ephemeral {
 		opts = append(opts, idem.WithMaxLease(leaseTTL))
 	}
-	op, err := idem.New(idem.Alias(w.id+"-events"), d, idem.AtLeastOnce, opts...)
+	op, err := w.newOperation(w.id+"-events", d, idem.AtLeastOnce, opts...)
 	if err != nil {
 		return nil, nil, err
 	}

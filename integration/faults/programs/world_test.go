@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/core"
 )
 
 const (
@@ -95,6 +96,8 @@ type world struct {
 	settings []operation
 	faults   func(faults.Call) faults.CallFault
 
+	forgetsVerify bool // each operation's first call verifies the store, which costs a SQL server more than the program does
+
 	drawCrowd func() (crowd, bool) // draws whether the next call with WithLoadShedding finds its gate full
 
 	mu        sync.Mutex
@@ -146,7 +149,7 @@ func newWorld(s *store, p program, seed uint64, id string, lease time.Duration) 
 	w := &world{
 		store: s, ledger: newLedger(), id: id, lease: lease, settings: p.operations,
 		faults:    faults.Seeded(seed, 0.03, faults.CallFault{Before: true}, faults.CallFault{After: true}),
-		drawCrowd: seededCrowds(seed),
+		drawCrowd: seededCrowds(seed), forgetsVerify: seed%4 == 0,
 	}
 	w.followUps.named = map[string]followUp{}
 	for i := range w.processes {
@@ -194,7 +197,7 @@ func (w *world) start(i int) error {
 		if o.has(moves) && i == 1 {
 			opts = append(opts, formerKey)
 		}
-		op, err := idem.New(idem.Alias(alias), d, o.guarantee, opts...)
+		op, err := w.newOperation(alias, d, o.guarantee, opts...)
 		if err != nil {
 			return err
 		}
@@ -204,6 +207,14 @@ func (w *world) start(i int) error {
 	defer w.mu.Unlock()
 	w.processes[i] = p
 	return nil
+}
+
+func (w *world) newOperation(alias string, d driver.Driver, g idem.Guarantee, opts ...idem.OperationOption) (*idem.Operation, error) {
+	op, err := idem.New(idem.Alias(alias), d, g, opts...)
+	if err == nil && !w.forgetsVerify {
+		core.Of(op).SkipStoreCheck()
+	}
+	return op, err
 }
 
 func (p *process) dead() bool {
