@@ -60,3 +60,21 @@ func TestGoroutineReceivesTheSameAnswerBeforeAndAfterItsHandlerReturns(t *testin
 		t.Errorf("with the request's context, got the key %q and %v, want %q", lateKey, err, earlyKey)
 	}
 }
+
+func TestContextWithoutARequestBelongsToNoRun(t *testing.T) {
+	t.Parallel()
+	c, _ := gin.CreateTestContext(httptest.NewRecorder())
+	op := stores.Operation(t, "emails", stores.Memory(t), idem.AtLeastOnce)
+	testenv.Must(t, idem.Do(c, "7", func(context.Context) error { return nil }, idem.On(op)))
+}
+
+func TestOnlyACopyOfGinsContextCountsAsOne(t *testing.T) {
+	t.Parallel()
+	var original, copied bool
+	app := gin.New()
+	app.POST("/", func(c *gin.Context) { original, copied = enlist.IsRouterCopy(c), enlist.IsRouterCopy(c.Copy()) })
+	app.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody))
+	if original || !copied {
+		t.Errorf("got %t for the original and %t for its copy", original, copied)
+	}
+}

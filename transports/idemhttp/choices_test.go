@@ -90,7 +90,7 @@ func TestUnlistedHeaderIsReplayedOnlyToItsPrincipalAndWithAnUneditedResponse(t *
 	} {
 		leftOut := map[string]string{
 			"X-Access-Token": "t", "X-Api-Key": "k", "X-Request-Id": "r", "X-RateLimit-Remaining": "9", "Set-Cookie": "a=1",
-			"X-Binary": "\xff", "X-Huge": string(make([]byte, 33<<10)),
+			"Keep-Alive": "timeout=5", "Proxy-Status": "cdn", "X-Binary": "\xff", "X-Huge": string(make([]byte, 33<<10)),
 		}
 		w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Subscription-Id", "sub-1")
@@ -165,4 +165,37 @@ func TestUnlistedHeaderDoesNotMakeAResponseTooLargeToStore(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestUnlistedHeadersShareTheirRoom(t *testing.T) {
+	t.Parallel()
+	w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-First", strings.Repeat("x", 20<<10))
+		w.Header().Set("X-Second", strings.Repeat("x", 20<<10))
+		w.WriteHeader(http.StatusCreated)
+	}, idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+	if got := len(w.Header().Get("X-First") + w.Header().Get("X-Second")); got != 20<<10 {
+		t.Errorf("the replay has %d bytes of these headers, want only one of them", got)
+	}
+}
+
+func TestWithAllHeadersStoresEverythingButTheKeyAndWhatBelongsToOneCaller(t *testing.T) {
+	t.Parallel()
+	var stored http.Header
+	postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+		for _, name := range []string{"X-Access-Token", "Set-Cookie", "Date", idemhttp.DefaultKeyHeader} {
+			w.Header().Set(name, "1")
+		}
+		w.WriteHeader(http.StatusCreated)
+	}, idemhttp.WithoutPrincipal(), idemhttp.WithAllHeaders(), idemhttp.WithRedact(func(res *idemhttp.Response) { stored = res.Header }))
+	if len(stored) != 1 || stored.Get("X-Access-Token") != "1" {
+		t.Errorf("got %v, want only X-Access-Token", stored)
+	}
+}
+
+func TestStoredStatusThatCannotBeSentIsUnreadable(t *testing.T) {
+	t.Parallel()
+	h := behind(t, inMemory(t), numbering(), idemhttp.WithRedact(func(res *idemhttp.Response) { res.Status = 2011 }))
+	sentTo("/pay").expect(t, h, "run 1")
+	sentTo("/pay").expect(t, h, "response_unreadable")
 }

@@ -7,10 +7,15 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
@@ -128,5 +133,76 @@ func TestBodyThatIsNotWhollyDecompressedIsComparedAsItWasSent(t *testing.T) {
 			route.wants(t, orderRequest{query: "id=k", kind: "text/plain", encoding: "deflate", body: bodies[0]}, http.StatusOK, "k")
 			route.wants(t, orderRequest{query: "id=k", kind: "text/plain", encoding: "deflate", body: bodies[1]}, http.StatusUnprocessableEntity, "k")
 		})
+	}
+}
+
+func TestKeyFunctionSeesEachDistinctReadingOfABodyOnce(t *testing.T) {
+	t.Parallel()
+	const text, binary = "order=o-1", "\xff\xfe\xfd"
+	for name, c := range map[string]struct {
+		request orderRequest
+		decoded []string
+	}{
+		"plain text":                  {orderRequest{body: text}, nil},
+		"gzip":                        {orderRequest{encoding: "gzip", body: gzipText(text)}, []string{text}},
+		"a mark outside a form":       {orderRequest{body: byteOrderMark + text}, nil},
+		"three encodings":             {orderRequest{encoding: "gzip,gzip,gzip", body: gzipText(gzipText(gzipText(text)))}, []string{text}},
+		"four encodings":              {orderRequest{encoding: "gzip,gzip,gzip,gzip", body: gzipText(gzipText(gzipText(gzipText(text))))}, nil},
+		"an unknown encoding in gzip": {orderRequest{encoding: "br, gzip", body: gzipText(binary)}, nil},
+	} {
+		var got []string
+		c.request.kind = "text/plain"
+		newOrderRoute(t, func(r *http.Request) (string, error) {
+			body, err := io.ReadAll(r.Body)
+			got = append(got, string(body))
+			return "", err
+		}).wants(t, c.request, http.StatusOK, "", "")
+		if want := slices.Repeat(append([]string{c.request.body}, c.decoded...), 2); !slices.Equal(got, want) {
+			t.Errorf("%s: got the readings %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestOutageIsNotHiddenByASearchOfTheDecompressedBody(t *testing.T) {
+	t.Parallel()
+	newOrderRoute(t, func(r *http.Request) (string, error) {
+		if r.Header.Get("Content-Encoding") == "" {
+			return "", nil
+		}
+		return "", idem.Transient(errors.New("the orders' database is down"))
+	}).wants(t, orderRequest{kind: orderJSONType, encoding: "gzip", body: gzipText("{}")}, http.StatusServiceUnavailable)
+}
+
+func gzipMessage(body string) message {
+	m := typed(orderJSONType, gzipText(body))
+	m.header.Set("Content-Encoding", "gzip")
+	return m
+}
+
+func TestEarlierReleasesSkipOnlyACompressedRequestsFingerprint(t *testing.T) {
+	t.Parallel()
+	stored := func(m message) []byte {
+		store := stores.Memory(t)
+		m.expect(t, behind(t, stores.Operation(t, "orders", store, idem.AtLeastOnce), numbering()), "run 1")
+		page, err := store.List(t.Context(), driver.ListParams{Limit: 10})
+		testenv.Must(t, err)
+		return page.Records[0].Fingerprint
+	}
+	plain, compressed := stored(typed(orderJSONType, `{"cents":500}`)), stored(gzipMessage(`{"cents":500}`))
+	if bytes.Equal(plain, compressed) || !bytes.Equal(identity.InNewForm(plain), compressed) {
+		t.Errorf("got %x, and %x with compression, want only the latter in the new form", plain, compressed)
+	}
+}
+
+func TestCustomFingerprintReceivesOnlyTheBodyAsItWasSent(t *testing.T) {
+	t.Parallel()
+	var got []string
+	m := gzipMessage(`{"cents":500}`)
+	m.expect(t, behind(t, inMemory(t), numbering(), idemhttp.WithFingerprint(func(_ *http.Request, body []byte) ([]byte, error) {
+		got = append(got, string(body))
+		return body, nil
+	})), "run 1")
+	if !slices.Equal(got, []string{m.body}) {
+		t.Errorf("got the bodies %q, want only %q", got, m.body)
 	}
 }

@@ -1,6 +1,7 @@
 package idemhttp_test
 
 import (
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -41,5 +42,27 @@ func TestReplayKeepsAHeaderThatTheHandlerReplacedButNotOneThatItExtended(t *test
 		if got := w.Header().Values(name); len(got) != 1 || got[0] != value {
 			t.Errorf("%s: got %q, want %q", name, got, value)
 		}
+	}
+}
+
+func TestLowercaseHeaderIsReplayedUnlessOuterMiddlewareHasItsOwn(t *testing.T) {
+	t.Parallel()
+	protect, err := idemhttp.New(inMemory(t), idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+	testenv.Must(t, err)
+	const onlyInner, both = "x-order", "x-region"
+	handler := protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		maps.Copy(w.Header(), http.Header{onlyInner: {"o-1"}, both: {"handler"}})
+		w.WriteHeader(http.StatusCreated)
+	}))
+
+	var got map[string][]string
+	for range 2 {
+		w := httptest.NewRecorder()
+		w.Header().Set("X-Region", "outer")
+		handler.ServeHTTP(w, keyedPost(t.Context()))
+		got = w.Header()
+	}
+	if len(got[onlyInner]) != 1 || got[both] != nil {
+		t.Errorf("the replay has %v, want %s but not the handler's %s", got, onlyInner, both)
 	}
 }

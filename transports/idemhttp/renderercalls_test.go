@@ -40,3 +40,41 @@ func TestRendererRunsOnceUnlessABufferHidesWhetherItWrote(t *testing.T) {
 		}
 	}
 }
+
+// flushingAtTheEnd holds a response, and then streams its status.
+func flushingAtTheEnd(next http.Handler) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		held := httptest.NewRecorder()
+		next.ServeHTTP(held, r)
+		w.WriteHeader(held.Code)
+		w.(http.Flusher).Flush()
+	}
+}
+
+func TestRenderersEmptyResponseIsSentAndQuestionedOnlyIfABufferCouldHaveMadeItUp(t *testing.T) {
+	t.Parallel()
+	decline := idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return errDeclined })
+	buffered := http.TimeoutHandler(decline, time.Hour, "")
+	wrapped := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { decline.ServeHTTP(behindAWrapper{w}, r) })
+	for name, tc := range map[string]struct {
+		handler           http.Handler
+		status, wantCalls int
+	}{
+		"200 without a buffer": {decline, http.StatusOK, 1},
+		"200 behind a wrapper": {wrapped, http.StatusOK, 1},
+		"200 that was flushed": {flushingAtTheEnd(decline), http.StatusOK, 1},
+		"204 behind a buffer":  {buffered, http.StatusNoContent, 1},
+		"200 behind a buffer":  {buffered, http.StatusOK, 2},
+	} {
+		calls := 0
+		w := sentTo("/pay").send(behind(t, inMemory(t), tc.handler, idemhttp.WithFailureRenderer(func(w http.ResponseWriter, _ *http.Request, _ error) {
+			if calls++; calls > 1 {
+				panic("a second call that fails shows nothing about the first")
+			}
+			w.WriteHeader(tc.status)
+		})))
+		if w.Code != tc.status || calls != tc.wantCalls {
+			t.Errorf("%s: got %d after %d calls, want %d after %d", name, w.Code, calls, tc.status, tc.wantCalls)
+		}
+	}
+}

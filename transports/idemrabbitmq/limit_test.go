@@ -182,6 +182,7 @@ func TestQueueWithoutAnExchangeMustStateItsDeliveryLimit(t *testing.T) {
 	save := savingInto(new([]error)).Save
 	for name, settle := range settlers {
 		for advice, dead := range map[string]idemrabbitmq.DeadLetters{
+			"have no destination":                  {DeliveryLimit: deliveryLimit},
 			"20 by default on RabbitMQ 4":          {Save: save},
 			"invalid DeadLetters.DeliveryLimit -2": {Save: save, DeliveryLimit: -2},
 		} {
@@ -219,4 +220,85 @@ func TestStoppingConsumerHoldsAMessageThatHasOneDeliveryLeft(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestStopBeforeALastDeliveryIsSavedIsLoggedOnlyIfTheQueueDeletesIt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		hasExchange, saves bool
+		wantLines          int
+	}{
+		"saved":       {saves: true},
+		"no exchange": {wantLines: 1},
+		"an exchange": {hasExchange: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testenv.Log
+			ctx, stop := context.WithCancel(idemqueue.ContextWithLogger(t.Context(), log.Logger()))
+			defer stop()
+			dead := idemrabbitmq.DeadLetters{Exchange: c.hasExchange, DeliveryLimit: deliveryLimit}
+			dead.Save = func(ctx context.Context, _ amqp.Delivery, _ error) error {
+				stop()
+				if c.saves {
+					return nil
+				}
+				select {
+				case <-ctx.Done():
+				case <-time.After(time.Hour):
+					t.Errorf("%s: Save's context outlasted the stop by an hour", name)
+				}
+				return ctx.Err()
+			}
+
+			retry := idemqueue.Decision{Action: idemqueue.Retry, Err: errProviderDown}
+			testenv.Must(t, idemrabbitmq.Settle(ctx, lastDelivery(new(settlement)), retry, dead))
+			time.Sleep(2 * time.Minute)
+			log.WantLines(t, c.wantLines, "stopped before it could store", "order-7")
+		})
+	}
+}
+
+func TestDeadLetterIsLeftToTheExchangeAfterSaveFailsFiveTimes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var (
+			log   testenv.Log
+			told  settlement
+			saves int
+		)
+		dead := idemrabbitmq.DeadLetters{Exchange: true, Save: func(context.Context, amqp.Delivery, error) error {
+			saves++
+			return errors.New("the archive is down")
+		}}
+		ctx, cancel := context.WithTimeout(idemqueue.ContextWithLogger(t.Context(), log.Logger()), time.Hour)
+		defer cancel()
+		testenv.Must(t, idemrabbitmq.Settle(ctx, lastDelivery(&told), idemqueue.Decision{Action: idemqueue.DeadLetter}, dead))
+		if saves != 5 || told != "reject" {
+			t.Errorf("got %q after %d attempts, want a rejection after 5", told, saves)
+		}
+		log.WantLines(t, 1, "leaving it to the dead-letter exchange", "the archive is down")
+	})
+}
+
+func TestKeptByBrokerRejectsADeadLetter(t *testing.T) {
+	t.Parallel()
+	var told settlement
+	dead := idemrabbitmq.DeadLetters{Exchange: true, Save: idemqueue.KeptByBroker[amqp.Delivery]}
+	testenv.Must(t, idemrabbitmq.Settle(t.Context(), lastDelivery(&told), idemqueue.Decision{Action: idemqueue.DeadLetter}, dead))
+	if told != "reject" {
+		t.Errorf("got %q, want a rejection", told)
+	}
+}
+
+func TestRunningConsumerRequeuesAMessageThatHasOneDeliveryLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var told settlement
+		m := lastDelivery(&told)
+		m.Headers["x-delivery-count"] = int64(deliveryLimit - 1)
+		testenv.Must(t, idemrabbitmq.Settle(t.Context(), m, idemqueue.Decision{Action: idemqueue.Retry, Err: errProviderDown}, savingInto(new([]error))))
+		if told != "requeue" {
+			t.Errorf("got %q, want it to be requeued before Settle returns", told)
+		}
+	})
 }

@@ -21,3 +21,12 @@ func TestReasonIsTextThatADatabaseAcceptsAndStillMatchesItsError(t *testing.T) {
 		}
 	}
 }
+
+func TestReasonThatIsAlreadyStorableIsNotWrapped(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []error{nil, errors.New("declined")} {
+		if got := deadletter.Storable(reason); got != reason { //nolint:errorlint // a function may compare with ==
+			t.Errorf("got %#v, want %#v", got, reason)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	statuspb "google.golang.org/genproto/googleapis/rpc/status"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv/suites/refusals"
 )
 
@@ -43,4 +45,20 @@ func TestEveryReasonOfANestedCallHasItsRecordedResponse(t *testing.T) {
 	refusals.Check(t, "testdata/refusals/nested.txt", func(logger *slog.Logger, err error) string {
 		return interceptorWithLogger(logger).toHandlerResult(nil, err).clientErr.Error()
 	})
+}
+
+func TestStatusEndsWithItsDetail(t *testing.T) {
+	t.Parallel()
+	if got, want := newStatus(KeyInvalid, "send only one key").GetMessage(), newStatus(KeyInvalid, "").GetMessage()+"; send only one key"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestClientCanTellWhetherAnUnknownOutcomeIsFinal(t *testing.T) {
+	t.Parallel()
+	for reason, want := range map[Reason]bool{OutcomeUnknown: true, OutcomePending: false} {
+		if got := ReasonOf(newStatus(reason, "")); got == nil || !errors.Is(got, idem.ErrOutcomeUnknown) || got.Final != want {
+			t.Errorf("%s: got %#v, want ErrOutcomeUnknown with Final set to %t", reason, got, want)
+		}
+	}
 }

@@ -1,0 +1,104 @@
+package idemhttp_test
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/transports/idemhttp"
+)
+
+// sharedWriter looks like gin's writer, which all of a request's handlers can reach.
+type sharedWriter struct {
+	*httptest.ResponseRecorder
+
+	written  bool
+	statuses []int
+}
+
+func newSharedWriter() *sharedWriter { return &sharedWriter{ResponseRecorder: httptest.NewRecorder()} }
+
+func (w *sharedWriter) Written() bool { return w.written }
+func (w *sharedWriter) Status() int   { return w.Code }
+
+func (w *sharedWriter) WriteHeader(status int) {
+	w.ResponseRecorder.WriteHeader(status)
+	w.statuses = append(w.statuses, status)
+}
+
+func TestResponseThatBypassesTheMiddlewareIsLoggedAndNotStored(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]struct{ runs, lines int }{
+		http.StatusCreated:    {runs: 2, lines: 2},
+		http.StatusEarlyHints: {runs: 1}, // it only precedes the response
+	} {
+		route := newStubRoute(t, likeGin, idem.AtLeastOnce, nil)
+		for range 2 {
+			w := newSharedWriter()
+			route.protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+				route.runs++
+				w.WriteHeader(status)
+			})).ServeHTTP(w, keyedPost(t.Context()))
+		}
+		route.log.WantLines(t, want.lines, "bypassed the middleware")
+		if route.runs != want.runs {
+			t.Errorf("after %d: got %d runs, want %d", status, route.runs, want.runs)
+		}
+	}
+}
+
+func TestAbortThatCannotBreakTheConnectionSendsA500UnlessTheResponseBegan(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		written, flushes bool
+		want             []int
+	}{
+		"nothing was sent":           {want: []int{http.StatusInternalServerError}},
+		"other middleware responded": {written: true},
+		"the handler flushed":        {flushes: true, want: []int{http.StatusCreated}},
+	} {
+		w := newSharedWriter()
+		w.written = c.written
+		func() {
+			defer func() { _ = recover() }()
+			behind(t, inMemory(t), http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(http.StatusCreated)
+				if c.flushes {
+					w.(http.Flusher).Flush()
+				}
+				panic(http.ErrAbortHandler)
+			})).ServeHTTP(w, keyedPost(t.Context()))
+		}()
+		if !slices.Equal(w.statuses, c.want) {
+			t.Errorf("%s: got the statuses %v, want %v", name, w.statuses, c.want)
+		}
+	}
+}
+
+func TestHandlerThatCannotStartOverIsNotRerunAfterAConflict(t *testing.T) {
+	t.Parallel()
+	inChain, streamed := newSharedWriter(), httptest.NewRecorder()
+	for name, c := range map[string]struct {
+		w      http.ResponseWriter
+		status *int
+		r      *http.Request
+	}{
+		"in a router's chain":      {inChain, &inChain.Code, keyedPost(t.Context())},
+		"its body wasn't retained": {streamed, &streamed.Code, httptest.NewRequest(http.MethodPost, "/pay", io.MultiReader(strings.NewReader("500")))},
+	} {
+		route := newStubRoute(t, likeGin, idem.ExactlyOnce, nil, idemhttp.WithOptionalKey())
+		route.store.nextFailure = driver.ErrConflict
+		route.protect(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			route.runs++
+			w.WriteHeader(http.StatusCreated)
+		})).ServeHTTP(c.w, c.r)
+		if *c.status != http.StatusServiceUnavailable || route.runs != 1 {
+			t.Errorf("%s: got %d after %d runs, want 503 after 1", name, *c.status, route.runs)
+		}
+	}
+}
