@@ -31,6 +31,7 @@ func TestPageHasOnlyRequestedRecordsAndPointsToTheNextOnes(t *testing.T) {
 	}{
 		"an ID":                  {driver.ListParams{Limit: 7, SkipCompleted: true, ID: "order"}, all, []driver.Key{order}, ""},
 		"part of an ID":          {driver.ListParams{Limit: 7, SkipCompleted: true, IDPart: "d"}, all, []driver.Key{nested, order, refund}, ""},
+		"a state":                {driver.ListParams{Limit: 7, State: driver.StateCompleted}, all, []driver.Key{completed}, ""},
 		"a short page":           {driver.ListParams{Limit: 7}, all, []driver.Key{nested, order, completed, refund}, ""},
 		"no completed records":   {driver.ListParams{Limit: 6, SkipCompleted: true}, all, []driver.Key{nested, order, refund}, refund.String()},
 		"a key space":            {driver.ListParams{Limit: 6, KeySpace: "payments"}, all, []driver.Key{nested, completed}, ""},

@@ -1,6 +1,7 @@
 package idemsql
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/idem-go/idem/driver"
@@ -20,5 +21,23 @@ func TestSearchContinuesInWindowsOnlyIfItsScanExceedsTheStatementTimeout(t *test
 		if found := err == nil && len(res.Records) == 1; found != wantFound {
 			t.Errorf("after the SQLSTATE %s, got %v and %v; want the record: %v", state, res.Records, err, wantFound)
 		}
+	}
+}
+
+func TestWholeTableIsScannedOnlyForTheFirstPage(t *testing.T) {
+	t.Parallel()
+	server := newStubServer(t, PostgreSQL, stubReplies{stmt.IsSmall: stubRow(int64(1)), stmt.ScanByID: {err: errDiskFull}})
+	later := driver.ListParams{Limit: 2, ID: "order", After: driver.Key{Scope: "payments", ID: "a"}.String()}
+	if _, err := server.store.List(t.Context(), later); err != nil || len(server.requests(stmt.ListByID)) != 1 {
+		t.Errorf("got %v, want a search in one window", err)
+	}
+}
+
+// The timeout aborted the transaction, so a second query would only hide the cause.
+func TestSearchInATransactionReportsItsStatementTimeout(t *testing.T) {
+	t.Parallel()
+	server := newStubServer(t, PostgreSQL, stubReplies{stmt.IsSmall: stubRow(int64(1)), stmt.ScanByID: {err: stateError(queryCanceled)}})
+	if _, err := server.store.List(server.begin(t), driver.ListParams{Limit: 2, ID: "order"}); !errors.Is(err, stateError(queryCanceled)) {
+		t.Errorf("got %v, want the timeout", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/drivers/sql/internal/dialect"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/driverkit/batch"
 	"github.com/idem-go/idem/internal/testenv"
@@ -213,4 +214,27 @@ func TestCanceledRenewalLeavesTheFloodItsConnection(t *testing.T) {
 			}
 		})
 	}
+}
+
+// unwrittenBatch is the request "batch", which changes none of its members' records.
+func unwrittenBatch(ctx context.Context, conn sqlconn.Statements, _ []*dialect.BatchRequest) error {
+	return testenv.ErrorOf(conn.Exec(ctx, "batch"))
+}
+
+func TestSlowRenewalOfALostLeaseFailsAndJoinsMoreBatchesOnlyInAFlood(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, map[string]time.Duration{"a flood": 5 * time.Second, "no flood": 0}, func(t *testing.T, backlog time.Duration) {
+		t.Helper()
+		s := newFloodedStore(t, MySQL, backlog, 0)
+		if backlog == 0 {
+			s.DB().SetMaxOpenConns(2)
+		}
+		s.stage(staging{"renew": {stagedAfter(3*renewalRetryPause, stagedReply{})}, "read": {stagedRow(stagedOtherOutcome)}})
+		s.startBatching(new(batch.Probe), unwrittenBatch)
+
+		wantExactly(t, testenv.ErrorOf(s.Renew(t.Context(), stagedRenewal("order"))), driver.ErrLost)
+		if got := s.count("batch"); (got > 1) != (backlog > 0) {
+			t.Errorf("got %d batches", got)
+		}
+	})
 }

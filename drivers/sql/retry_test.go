@@ -200,3 +200,21 @@ func TestWaitOnSQLiteIsReportedOnlyIfItLasts(t *testing.T) {
 		s.logged.WantLines(t, c.warnings, "waiting a long time")
 	})
 }
+
+func TestLongWaitOnSQLiteIsBlamedOnOverloadOnlyWhileRequestsSucceed(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, map[string]error{"successes": nil, "failures": errStagedRequest}, func(t *testing.T, err error) {
+		t.Helper()
+		s := newStagedStore(t, SQLite, staging{"read": {{err: err}}})
+		watch := s.db.pool.conns.NewWaitWatch()
+		watch.Start()
+		for range 10 {
+			time.Sleep(time.Second)
+			_ = batchables["read"].send(t.Context(), s, "order")
+		}
+		watch.Stop()
+		if blamed := len(s.logged.Lines("WithLoadShedding")) > 0; blamed != (err == nil) {
+			t.Errorf("got the log %q", s.logged.Lines())
+		}
+	})
+}

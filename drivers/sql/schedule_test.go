@@ -3,7 +3,9 @@ package idemsql
 import (
 	sqldriver "database/sql/driver"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -62,5 +64,26 @@ func TestJobWhoseTokenWasAlreadyReleasedIsLost(t *testing.T) {
 	server := newStubServer(t, PostgreSQL, stubReplies{stmt.ClaimInTx: existing})
 	if _, err := server.store.Schedule(server.begin(t), scheduledJob); !errors.Is(err, driver.ErrLost) {
 		t.Errorf("got %v, want ErrLost", err)
+	}
+}
+
+func TestOnlyATransactionsFirstJobsTakeTheirOwnKeyLocks(t *testing.T) {
+	t.Parallel()
+	for kind, want := range map[Dialect]int{MySQL: maxJobsWithKeyLocks, PostgreSQL: maxJobsWithKeyLocks + 1} { // on PostgreSQL, the rest share one
+		server := newStubServer(t, kind, stubReplies{stmt.ClaimInTx: {err: errDiskFull}})
+		tx := server.begin(t)
+		tx.hasGuard = kind == MySQL
+		locks := map[string]bool{}
+		for i := range maxJobsWithKeyLocks + 3 {
+			job := scheduledJob
+			job.Key.ID = strconv.Itoa(i)
+			_, _ = server.store.Schedule(tx, job)
+			if lock := server.lastArgs(stmt.ClaimInTx)[param.Lock]; lock != nil && lock != int64(0) {
+				locks[fmt.Sprint(lock)] = true
+			}
+		}
+		if len(locks) != want {
+			t.Errorf("%v: got %d locks, want %d", kind, len(locks), want)
+		}
 	}
 }

@@ -162,3 +162,18 @@ func TestVerifyWarnsIfTheWatchdogCannotConnectOutsideANativePool(t *testing.T) {
 		wantVerifyWarnings(t, res, "cannot connect outside the pool")
 	})
 }
+
+func TestVerifyReconnectsOnlyAfterItFindsAReadOnlyServer(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, map[string]bool{"read-only": true, "unfit for another reason": false}, func(t *testing.T, readOnly bool) {
+		t.Helper()
+		s := newStagedStore(t, PostgreSQL, nil)
+		stageFitSchema(s)
+		s.db.dialect.Verify = func(_ context.Context, v *dialect.Verification) error {
+			v.ReadOnly = readOnly
+			return dialect.Unfit("unfit")
+		}
+		wantExactly(t, testenv.ErrorOf(s.Verify(t.Context(), driver.VerifyParams{})), driver.ErrUnfit)
+		s.wantRequests(stagedOnlyIf(readOnly, "close"))
+	})
+}

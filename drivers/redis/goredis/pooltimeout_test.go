@@ -25,3 +25,13 @@ func TestWaitingTooLongForThePoolIsATimeout(t *testing.T) {
 		return nil
 	}, newPrefix()))
 }
+
+func TestClosedPoolIsNotATimeout(t *testing.T) {
+	t.Parallel()
+	client := redis.NewUniversalClient(standalone(t))
+	store := open(t, client)
+	testenv.Must(t, client.Close())
+	if _, err := store.Claim(t.Context(), claimOf("order-7")); err == nil || request.TimedOut(err) {
+		t.Errorf("got %v, want another error than a timeout", err)
+	}
+}

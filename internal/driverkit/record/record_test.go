@@ -210,3 +210,23 @@ func TestLongestDurationsDoNotOverflow(t *testing.T) {
 		}
 	}
 }
+
+func TestReleasedRecordKeepsItsOwnerOnlyIfAskedOrIfItIsAHold(t *testing.T) {
+	t.Parallel()
+	const process, hold = "web-1", "WithRerunWindow, first run 2026-12-18"
+	ownedBy := func(owner string) func(*record.Record) { return func(r *record.Record) { r.Owner = owner } }
+	for keep, want := range map[bool]string{true: process, false: ""} {
+		res, err := record.Release(stored(driver.StateClaimed, own, ownedBy(process)), &driver.ReleaseParams{Token: mine, KeepOwner: keep}, at(end-1))
+		if err != nil || res.Record.Owner != want {
+			t.Errorf("with KeepOwner set to %t: got %q and %v, want %q", keep, res.Record.Owner, err, want)
+		}
+	}
+
+	notRun := &driver.ResolveParams{Action: driver.ResolveNotRun, From: driver.StateUncertain, Fence: 7, Format: 1}
+	for owner, want := range map[string]string{hold: hold, process: ""} {
+		res, _, err := record.Resolve(stored(driver.StateUncertain, ownedBy(owner)), notRun, at(end))
+		if err != nil || !res.Changed || res.Record.Owner != want {
+			t.Errorf("after resolving %q: got %q and %v, want %q", owner, res.Record.Owner, err, want)
+		}
+	}
+}

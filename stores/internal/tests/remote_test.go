@@ -1,6 +1,7 @@
 package tests_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -46,7 +47,11 @@ func TestRemoteServerIsRefusedUntilTheURLHasARemedyFromTheError(t *testing.T) {
 			}
 			testenv.WantMessage(t, withCA(remedy.privateCA, "ca.crt"), "not "+testenv.RemoteHost)
 			testenv.Must(t, withCA(remedy.anyHost, "ca.crt"))
-			testenv.WantMessage(t, withCA(remedy.anyHost, "other.crt"), "certificate")
+			err := withCA(remedy.anyHost, "other.crt")
+			testenv.WantMessage(t, err, "certificate")
+			if strings.Contains(fmt.Sprint(err), remedy.unencrypted) {
+				t.Errorf("got %v, want no advice to turn off a check that the URL asked for", err)
+			}
 		})
 	}
 }

@@ -76,3 +76,22 @@ func TestMarksAreStoredOnlyWhereTheyApply(t *testing.T) {
 		}
 	}
 }
+
+func TestClaimWithARerunWindowKeepsItsRetention(t *testing.T) {
+	t.Parallel()
+	a := ClaimArgs(&driver.ClaimParams{OnLapse: driver.TakeOver, Retention: time.Hour, Irreplaceable: true}, time.Microsecond)
+	if got := a[param.Retention]; got != time.Hour.Microseconds() {
+		t.Errorf("got %v µs, want an hour", got)
+	}
+}
+
+func TestReleasedRecordShowsOnlyAnOwnerThatItKept(t *testing.T) {
+	t.Parallel()
+	for _, kept := range []string{"", "web-1"} {
+		r := expiredRecord(t, map[int]string{stateField: "5"})
+		r.Owner, r.marks = []byte("web-1"), MarksOf(&rules.Record{State: driver.StateReleased, Owner: kept})
+		if got, _ := r.Decoded(); got.Owner != kept {
+			t.Errorf("got the owner %q, want %q", got.Owner, kept)
+		}
+	}
+}

@@ -147,3 +147,22 @@ func TestLongWaitIsBlamedOnAStallOnlyOnceThePoolStopsLending(t *testing.T) {
 		})
 	}
 }
+
+func TestOverloadIsNotLoggedRightAfterAStall(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := s.newPool(1)
+		waitInLine(pool, 2*longWait)
+
+		watch := pool.NewWaitWatch()
+		watch.Start()
+		for range 10 {
+			time.Sleep(time.Second)
+			s.borrow(pool).Release()
+		}
+		watch.Stop()
+		s.log.WantLines(t, 1, longWaitWarning, "WithConcurrentJobs")
+		s.log.WantLines(t, 0, longWaitWarning, "WithLoadShedding")
+	})
+}

@@ -80,3 +80,15 @@ func TestPgxPoolThatCannotBeResetIsLeftAlone(t *testing.T) {
 	}()
 	(&underlyingPgxPool{pool: reflect.ValueOf(unresettablePool{})}).discardIdle()
 }
+
+func TestPoolIsNoLargerThanThePgxPoolBehindIt(t *testing.T) {
+	t.Parallel()
+	withFakeServer(t, func(t *testing.T, s *fakeServer) {
+		t.Helper()
+		pool := s.newPool(20)
+		pool.pgxPool = &underlyingPgxPool{pool: reflect.ValueOf(&fakePgxPool{size: 4})}
+		if got := pool.Size(); got != 4 {
+			t.Errorf("got %d, want 4", got)
+		}
+	})
+}

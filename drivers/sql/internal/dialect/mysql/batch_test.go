@@ -225,3 +225,16 @@ func TestBatchOfReadsReportsAMalformedRow(t *testing.T) {
 		t.Errorf("got %+v and %v, want only an error", members[0], err)
 	}
 }
+
+func TestBatchOfJobsReadsTheirRecordsOnlyAfterInsertingThem(t *testing.T) {
+	t.Parallel()
+	const insert, read = "INSERT", "FOR "
+	found := scriptdb.Rows(
+		recordRow(1, batchTime, driver.StateReleased, ownToken, batchTime),
+		recordRow(2, int64(stmt.RecordExists), driver.StateCompleted, otherToken, earlier),
+	)
+	checkBatches(t, MariaDB.Batches(&MariaDB, "records").Jobs, batch.Claim, map[string]batchCase{
+		"one is new":       {script: scriptdb.Script{insert: wrote(0, 1), read: found}, want: []memberResult{written, existing}},
+		"the insert fails": {script: scriptdb.Script{insert: {Err: errRejected}, read: found}, err: errRejected},
+	})
+}

@@ -18,6 +18,13 @@ func TestVitessBatchesNeitherReadsNorRenewals(t *testing.T) {
 	}
 }
 
+func TestVitessHasNoBatchesForJobs(t *testing.T) {
+	t.Parallel()
+	if got := Vitess.Batches(&Vitess, "records"); got.Jobs != nil || got.Takeovers != nil || got.Postponements != nil || got.Rewrites != nil {
+		t.Errorf("got the batches %+v, want none that stores, takes over, postpones, or retries jobs", got)
+	}
+}
+
 func TestVitessOffersNoExactlyOnce(t *testing.T) {
 	t.Parallel()
 	if Vitess.WhyNoExactlyOnce == "" {
