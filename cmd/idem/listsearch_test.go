@@ -48,3 +48,15 @@ func TestDeadlinesAndStepKeysAreListedUnderTheirHeadings(t *testing.T) {
 		}
 	}
 }
+
+func TestStepKeyIsListedUnderItsHeadingIfNoRecordHasADeadline(t *testing.T) {
+	t.Parallel()
+	inSession(t, func(s *session) {
+		attempt(s.t, s.operation("payments", idem.AtMostOnce), "paid", nil)
+		listed := s.run("list --purpose charge").raw
+		header, line, _ := strings.Cut(listed, "\n")
+		if strings.Index(header, "STEP KEY") != strings.LastIndex(line, " ")+1 {
+			s.t.Errorf("got\n%swant the step key in its column", listed)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/idem-go/idem/cmd/idem/internal/gateway"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -23,5 +24,26 @@ func TestRouteMustChooseItsKeyHeaderAndAWebhooksRetention(t *testing.T) {
 		if (err != nil) != (refusal != "") || err != nil && !strings.Contains(err.Error(), refusal) {
 			t.Errorf("%s: got %v, want the refusal %q", settings, err, refusal)
 		}
+	}
+}
+
+func TestKeyHeaderSettingDecidesWhichOfTwoKeysCounts(t *testing.T) {
+	t.Parallel()
+	for setting, withNewHeader := range map[string]string{"first": "run 2", "ignored": "run 1"} {
+		g := before(t, `policy: {keyFrom: "query:order", keyHeader: `+setting+"}", numbering())
+		wantBody(t, send(g, "POST /pay?order=7", ""), "run 1")
+		wantBody(t, send(g, "POST /pay?order=7", ""), "run 1")
+		wantBody(t, send(g, "POST /pay?order=7", "", "Idempotency-Key: random"), withNewHeader)
+	}
+}
+
+func TestFileIsRefusedWithAdviceIfItHasARemovedSettingOrAmbiguousBytes(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string]string{
+		"strict: true": "[1:1] the strict setting no longer exists",
+		"routes: [{match: POST /a, scope: &a\xff x}, {match: POST /b, scope: *a\ufffd}]": "isn't valid UTF-8; remove the invalid characters",
+	} {
+		_, err := gateway.Parse([]byte(file))
+		testenv.WantMessage(t, err, want)
 	}
 }
