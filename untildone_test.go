@@ -3,6 +3,8 @@ package idem_test
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,7 +12,11 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/owner"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
+	"github.com/idem-go/idem/internal/testenv/operations"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -70,6 +76,7 @@ func TestUntilDoneCallWithoutAStoredOutcomeIsPendingAndResumed(t *testing.T) {
 		"timeout":                timeOut,
 		"panic":                  func() error { panic(errNoFunds) },
 		"transient decline":      func() error { return idem.Transient(errNoFunds) },
+		"another call's refusal": func() error { return &idem.Error{Reason: idem.ErrStore} },
 		"another call's failure": func() error { return &idem.ReplayedError{Message: "sold out"} },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -82,6 +89,150 @@ func TestUntilDoneCallWithoutAStoredOutcomeIsPendingAndResumed(t *testing.T) {
 				testenv.Must(t, op.ResumeOnce(t.Context()))
 				wantState(t, op, driver.StateCompleted)
 			})
+		})
+	}
+}
+
+// untilDone returns fn as an UntilDone function, whose key is the first word of its input.
+func untilDone(t *testing.T, op *idem.Operation, fn func(context.Context) error) func(context.Context, string) error {
+	t.Helper()
+	return wrapWith(t, op, fn, idem.UntilDone())
+}
+
+func wrapWith(t *testing.T, op *idem.Operation, fn func(context.Context) error, opts ...idem.WrapOption) func(context.Context, string) error {
+	t.Helper()
+	key := idem.KeyOf(func(order string) string { return strings.Fields(order)[0] })
+	pay, err := idem.Wrap(op, "charge", key, func(ctx context.Context, _ string) (int, error) { return 0, fn(ctx) },
+		append(opts, idem.WithInputFingerprint())...)
+	testenv.Must(t, err)
+	return func(ctx context.Context, order string) error { return testenv.ErrorOf(pay(ctx, order)) }
+}
+
+func TestPendingErrorKeepsTheMessageOfItsCause(t *testing.T) {
+	t.Parallel()
+	var nilError *idem.ReplayedError
+	for want, cause := range map[string]error{
+		`"order-7": the call is pending, and Resume continues it: the bank is down; retry in 1s`: errors.New("the bank is down"),
+		"nil pointer dereference": nilError,
+	} {
+		err := untilDone(t, newPayments(t, stores.Memory(t), "payments"), endsWith(cause))(t.Context(), "order-7")
+		wantAdvice(t, err, idem.ErrPending, want)
+	}
+}
+
+func TestPendingCallIsLoggedOnlyIfResumeIsNotRunning(t *testing.T) {
+	t.Parallel()
+	for resumes, want := range map[bool]int{false: 1, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testenv.Log
+			op := newPayments(t, stores.Memory(t), "payments", idem.WithLogger(log.Logger()))
+			pay := wrapUntilDone(t, op, timeOut)
+			if resumes {
+				go func() { _ = op.Resume(t.Context()) }()
+				synctest.Wait()
+			}
+			wantPending(t, testenv.ErrorOf(pay(t.Context(), "order-7")))
+			log.WantLines(t, want, "a call is pending", "Resume is not running")
+		})
+	}
+}
+
+func TestUntilDoneCallThatResumeCannotContinueIsNotPending(t *testing.T) {
+	t.Parallel()
+	timesOut := endsWith(context.DeadlineExceeded)
+	for name, row := range map[string]struct {
+		call func(*idem.Operation) error
+		want error
+	}{
+		"another request": {func(op *idem.Operation) error {
+			pay := untilDone(t, op, nothing)
+			return errors.Join(pay(t.Context(), "order-7 $5"), pay(t.Context(), "order-7 $9"))
+		}, idem.ErrMismatch},
+		"in a transaction": {func(op *idem.Operation) error {
+			return untilDone(t, op, timesOut)(insideTransaction(t), "order-7")
+		}, idem.ErrConfig},
+		"a step that may have expired": {func(op *idem.Operation) error {
+			return untilDone(t, op, func(ctx context.Context) error {
+				engine.FromContext(ctx).RefuseStep()
+				return context.DeadlineExceeded
+			})(t.Context(), "order-7")
+		}, idem.ErrOutcomeUnknown},
+		"an older version's call, whose input is too large": {func(op *idem.Operation) error {
+			order := "order-7 " + strings.Repeat("x", idem.MaxResumableInput)
+			_ = idem.Do(t.Context(), "order-7", timesOut, idem.On(op), idem.WithScope("charge"))
+			return untilDone(t, op, timesOut)(t.Context(), order)
+		}, idem.ErrStore},
+	} {
+		err := row.call(newPayments(t, stores.Memory(t), "payments"))
+		if e := idemError(t, err, row.want); errors.Is(err, idem.ErrPending) || e.Final != errors.Is(row.want, idem.ErrOutcomeUnknown) {
+			t.Errorf("%s: got %#v, want %v", name, e, row.want)
+		}
+	}
+}
+
+func TestUntilDoneFunctionOutlastsItsCaller(t *testing.T) {
+	t.Parallel()
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	testenv.Must(t, untilDone(t, newPayments(t, stores.Memory(t), "payments"), func(ctx context.Context) error {
+		leave()
+		return ctx.Err()
+	})(ctx, "order-7"))
+}
+
+func TestResumeReportsAnUntilDoneFunctionsOwnError(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		observer, failures := operations.CollectingTexts(idem.NoticeRepeatedFailure)
+		op := newPayments(t, stores.Memory(t), "payments", observer)
+		wantPending(t, untilDone(t, op, endsWith(errors.New("the bank is down")))(t.Context(), "order-7"))
+		for range 5 {
+			time.Sleep(time.Hour)
+			testenv.Must(t, op.ResumeOnce(t.Context()))
+		}
+		if all := strings.Join(*failures, "\n"); !strings.Contains(all, "the bank is down") || strings.Contains(all, "pending") {
+			t.Errorf("got the failures %q, want the function's own", *failures)
+		}
+	})
+}
+
+func TestResumedRunRecordsWhetherItFollowsACrash(t *testing.T) {
+	t.Parallel()
+	for _, crashes := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			store := spy.New(t)
+			if crashes {
+				store.ReleaseHook = func(context.Context, func() error) error { return driver.ErrLost }
+			}
+			op := newPayments(t, store, "payments")
+			wantPending(t, testenv.ErrorOf(wrapUntilDone(t, op, timeOut)(t.Context(), "order-7")))
+			time.Sleep(time.Hour)
+			testenv.Must(t, op.ResumeOnce(t.Context()))
+
+			record, _, err := op.Inspect(t.Context(), "order-7", idem.WithScope("charge"))
+			if err != nil || !record.Recorded || owner.IsAfterCrash(record.Owner) != crashes {
+				t.Errorf("got %+v and %v, want a success whose owner shows a crash: %t", record, err, crashes)
+			}
+		})
+	}
+}
+
+func TestInterruptedStepIsKeptForAnOperatorOnlyUnderUntilDone(t *testing.T) {
+	t.Parallel()
+	const retention = 10 * 24 * time.Hour
+	for option, want := range map[idem.WrapOption]time.Duration{idem.UntilDone(): retention, idem.Resumable(): engine.StepRetention} {
+		synctest.Test(t, func(t *testing.T) {
+			store := stores.Memory(t)
+			_ = wrapWith(t, newPayments(t, store, "payments", idem.WithRetention(retention)), func(ctx context.Context) error {
+				return testenv.ErrorOf(idem.Step(ctx, "pay", func(context.Context) (int, error) { return 0, timeOut() }))
+			}, option)(t.Context(), "order-7")
+
+			listed, err := store.List(t.Context(), driver.ListParams{Limit: 10})
+			testenv.Must(t, err)
+			steps := slices.DeleteFunc(listed.Records, func(r driver.Record) bool { return r.Key.ID == "order-7" && r.Unfinished == (want == retention) })
+			if len(steps) != 1 || steps[0].LifeLeft != want {
+				t.Errorf("%T: got the steps %+v, want one that's kept for %v", option, steps, want)
+			}
 		})
 	}
 }
@@ -210,6 +361,11 @@ func TestRegistryResumesEveryOperationThatHasSomethingToResume(t *testing.T) {
 		beginPayment(late)
 
 		time.Sleep(time.Minute)
+		select {
+		case err := <-ended:
+			t.Fatalf("Resume returned %v before its context was done", err)
+		default:
+		}
 		stop()
 		testenv.Must(t, <-ended)
 		for _, op := range []*idem.Operation{payments, refunds, late} {

@@ -2,6 +2,8 @@ package engine_test
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -75,4 +77,67 @@ func TestCrashedRunsOutcomeIsFinalAMinuteAfterTheOutage(t *testing.T) {
 			t.Errorf("got %+v, and then %+v, want the outcome to become final within a minute", first, second)
 		}
 	})
+}
+
+var holds = idem.WithFailurePolicy(idem.PolicyHold)
+
+// crashIn leaves pay-42 as a process does that crashes under PolicyHold.
+func crashIn(t *testing.T, store *spy.Driver) {
+	t.Helper()
+	store.Set(&store.CompleteHook, crashed)
+	_ = call(t.Context(), operationOn(t, store, idem.AtLeastOnce, holds), succeed)
+	store.Set(&store.CompleteHook, nil)
+	time.Sleep(2 * defaultLease)
+}
+
+func TestUnknownOutcomeIsFinalUnlessItMayBeAClaimThatTheStoreFailedToRevoke(t *testing.T) {
+	t.Parallel()
+	timeOutIn := func(t *testing.T, store *spy.Driver) {
+		t.Helper()
+		_ = call(t.Context(), operationOn(t, store, idem.AtLeastOnce, holds), returning(context.DeadlineExceeded))
+	}
+	failOpen := []idem.ExecuteOption{idem.WithFailOpen()}
+	for name, row := range map[string]struct {
+		leaveUnknown        func(*testing.T, *spy.Driver)
+		age                 time.Duration
+		revocation          spy.Hook // for the claim of another key
+		otherKeyIsBusy      bool
+		ofOtherCall, ofCall []idem.ExecuteOption
+		wantFinal           bool
+	}{
+		"a failed revocation":       {leaveUnknown: crashIn, revocation: spy.Fails},
+		"a successful revocation":   {leaveUnknown: crashIn, wantFinal: true},
+		"a refused revocation":      {leaveUnknown: crashIn, revocation: refusing(driver.ErrInvalid), wantFinal: true},
+		"a revocation that waits":   {leaveUnknown: crashIn, otherKeyIsBusy: true, wantFinal: true},
+		"the other call fails open": {leaveUnknown: crashIn, revocation: spy.Fails, ofOtherCall: failOpen, wantFinal: true},
+		"this call fails open":      {leaveUnknown: crashIn, revocation: spy.Fails, ofCall: failOpen, wantFinal: true},
+		"a crash hours ago":         {leaveUnknown: crashIn, age: 2 * time.Hour, revocation: spy.Fails, wantFinal: true},
+		"a run that timed out":      {leaveUnknown: timeOutIn, revocation: spy.Fails, wantFinal: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store := spy.New(t)
+				row.leaveUnknown(t, store)
+				time.Sleep(row.age)
+				if row.otherKeyIsBusy {
+					rival := operationOn(t, store, idem.AtLeastOnce)
+					go func() { _ = idem.Do(t.Context(), "pay-43", sleeping(10*time.Second), idem.On(rival)) }()
+					synctest.Wait()
+				}
+
+				op := operationOn(t, store, idem.AtLeastOnce, holds)
+				store.ClaimHooks = []spy.Hook{spy.Loses, spy.Fails, spy.Fails}
+				store.Set(&store.ReleaseHook, row.revocation)
+				_ = idem.Do(t.Context(), "pay-43", succeed, append(slices.Clone(row.ofOtherCall), idem.On(op))...)
+				time.Sleep(5 * time.Second)
+				store.Set(&store.ReleaseHook, nil)
+
+				e := idemError(t, call(t.Context(), op, forbidden(t), slices.Clone(row.ofCall)...), idem.ErrOutcomeUnknown)
+				wantEqual(t, "Final", e.Final, row.wantFinal)
+				wantEqual(t, "the message expects a release", strings.Contains(e.Error(), "may still release the key"), !row.wantFinal)
+				time.Sleep(time.Minute) // until the revocation and the rival end
+			})
+		})
+	}
 }

@@ -84,7 +84,9 @@ func TestLeaseIsRenewedWhileItsOutcomeWaits(t *testing.T) {
 
 func TestLeaseIsRenewedWhileTheClientTimesOut(t *testing.T) {
 	t.Parallel()
-	for _, timeout := range []error{&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, os.ErrDeadlineExceeded} {
+	for _, timeout := range []error{
+		&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}, &net.OpError{Op: "read", Err: context.DeadlineExceeded}, os.ErrDeadlineExceeded,
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			store := spy.New(t)
 			op := operationOn(t, store, idem.AtLeastOnce)

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -57,6 +58,44 @@ func TestWrappedFunctionUsesOnlyRecordsOfTheFirstFormat(t *testing.T) {
 		testenv.Must(t, err)
 		charge, err := idem.Wrap(op, "charge", idem.KeyOf(func(key string) string { return key }),
 			func(context.Context, string) (string, error) { return "own", nil }, idem.WithFirstFormat(row.look))
+		testenv.Must(t, err)
+
+		if got, err := charge(t.Context(), "k"); got != row.want {
+			t.Errorf("%s: got %q, %v, want %q", name, got, err, row.want)
+		}
+	}
+}
+
+// fixedDetector always reports the same about the first format.
+type fixedDetector struct{ inStore, inRecord bool }
+
+func (d fixedDetector) MayHaveRecords(context.Context) bool { return d.inStore }
+
+func (d fixedDetector) Recognizes(context.Context, driver.Record) (bool, error) {
+	return d.inRecord, nil
+}
+
+type detectingStore struct {
+	*spy.Driver
+	traits.Holder
+}
+
+func TestStoreDecidesWhatIsInTheFirstFormatUnlessTheProgramDid(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		detector fixedDetector
+		opts     []idem.WrapOption
+		want     string
+	}{
+		"recognized":       {fixedDetector{inStore: true, inRecord: true}, nil, "earlier"},
+		"not recognized":   {fixedDetector{inStore: true}, nil, "own"},
+		"not in the store": {fixedDetector{inRecord: true}, nil, "own"},
+		"declared":         {fixedDetector{}, []idem.WrapOption{idem.WithFirstFormat(true)}, "earlier"},
+	} {
+		op := operationOn(t, detectingStore{spy.New(t), traits.Hold(traits.Traits{FirstFormat: row.detector})}, idem.AtLeastOnce)
+		_, err := idem.Execute(t.Context(), "k", func(context.Context) (string, error) { return "earlier", nil }, idem.On(op), withoutOwner)
+		testenv.Must(t, err)
+		charge, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(context.Context, string) (string, error) { return "own", nil }, row.opts...)
 		testenv.Must(t, err)
 
 		if got, err := charge(t.Context(), "k"); got != row.want {

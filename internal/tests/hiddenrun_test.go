@@ -2,6 +2,7 @@ package tests_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -103,4 +104,23 @@ func TestAfterCommitWaitsForTheTransactionThatTheRoutersContextHides(t *testing.
 			t.Errorf("%s: the callback ran: %v, want %v", key, ran, want)
 		}
 	}
+}
+
+func TestRoutersOwnContextHidesNoRunOnceItsHandlerReturned(t *testing.T) {
+	t.Parallel()
+	op, requests := memoryOperation(t, idem.AtLeastOnce), make(chan context.Context, 1)
+	testenv.Must(t, idem.Do(t.Context(), "k", func(ctx context.Context) error {
+		requests <- ctx
+		return nil
+	}, idem.On(op), idem.WithScope("north")))
+	testenv.Must(t, idem.Do(routersOwn(<-requests), "13", nothing, idem.On(op)))
+}
+
+func TestUntilDoneCallIsRefusedInATransactionThatTheRoutersContextHides(t *testing.T) {
+	t.Parallel()
+	pay, err := idem.Wrap(memoryOperation(t, idem.AtLeastOnce), "pay", idem.KeyOf(strings.Clone),
+		func(context.Context, string) (int, error) { return 0, nil }, idem.UntilDone())
+	testenv.Must(t, err)
+	_, err = pay(routersOwn(context.WithValue(t.Context(), driver.TransactionKey{}, "open")), "order-7")
+	testenv.WantMessage(t, err, "an UntilDone function was called inside a transaction")
 }

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/operations"
 )
 
 func TestOuterScopeIsRefusedWhereThereIsNone(t *testing.T) {
@@ -49,5 +51,19 @@ func TestStepsHaveTheirOwnKeysWhichAReconcilerCanCompute(t *testing.T) {
 
 	if sent[0] == sent[1] || sent != computed {
 		t.Errorf("the steps sent %q, and the reconciler computed %q; want two different keys, the same for both", sent, computed)
+	}
+}
+
+func TestInheritingTheScopeOfAMessageWithoutAKeyIsAHazard(t *testing.T) {
+	t.Parallel()
+	for scope, want := range map[string]int{"north": 0, identity.KeylessScope: 1} {
+		observer, hazards := operations.CollectingTexts(idem.NoticeHazard)
+		op := memoryOperation(t, idem.AtLeastOnce, observer)
+		testenv.Must(t, idem.Do(t.Context(), "message", func(ctx context.Context) error {
+			return idem.Do(ctx, "order-7", nothing, idem.On(op), idem.WithOuterScope())
+		}, idem.On(op), idem.WithScope(scope)))
+		if len(*hazards) != want {
+			t.Errorf("%s: got the hazards %q, want %d", scope, *hazards, want)
+		}
 	}
 }

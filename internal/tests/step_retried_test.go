@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/operations"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -64,5 +65,29 @@ func TestDeclineAfterAnOutageIsAHazardOnlyIfTheProviderMayNotRecognizeTheRetry(t
 				}
 			})
 		})
+	}
+}
+
+func TestDeclineIsNoHazardIfNoEarlierRunStartedItsStep(t *testing.T) {
+	t.Parallel()
+	step := func(ctx context.Context, name string, err error) error {
+		return testenv.ErrorOf(idem.Step(ctx, name, func(context.Context) (int, error) { return 1, err }))
+	}
+	for _, isRetry := range []bool{false, true} {
+		observer, hazards := operations.CollectingTexts(idem.NoticeHazard)
+		op := memoryOperation(t, idem.AtLeastOnce, namesDeclined, observer)
+		if isRetry {
+			_ = idem.Do(t.Context(), "renewal", func(ctx context.Context) error { return step(ctx, "tax", context.DeadlineExceeded) }, idem.On(op))
+		}
+		testenv.Must(t, idem.Do(t.Context(), "renewal", func(ctx context.Context) error {
+			if !isRetry {
+				_ = step(ctx, "charge", context.DeadlineExceeded)
+			}
+			_ = step(ctx, "charge", errDeclined)
+			return step(ctx, "mark as past due", nil)
+		}, idem.On(op)))
+		if len(*hazards) > 0 {
+			t.Errorf("in a retry: %t: got the hazards %q, want none", isRetry, *hazards)
+		}
 	}
 }

@@ -146,3 +146,24 @@ func current(secret []byte, request any, fields ...string) ([]byte, error) {
 	found, err := identity.Fingerprint(secret, request, fields...)
 	return found.Current, err
 }
+
+func TestRecordPredatesTheSecretOnlyIfJustTheRequestHasOne(t *testing.T) {
+	t.Parallel()
+	unkeyed, keyed := identity.FingerprintBytes(nil, []byte("a")), identity.FingerprintBytes([]byte("a secret"), []byte("a"))
+	for name, row := range map[string]struct {
+		stored, current []byte
+		want            bool
+	}{
+		"a new secret":               {unkeyed, keyed, true},
+		"a new secret, new form":     {identity.InNewForm(unkeyed), keyed, true},
+		"no secret":                  {unkeyed, unkeyed, false},
+		"a secret from the start":    {keyed, keyed, false},
+		"no fingerprint in the call": {unkeyed, nil, false},
+		"none in the record":         {nil, keyed, false},
+		"another version":            {append([]byte{2}, unkeyed[1:]...), keyed, false},
+	} {
+		if got := identity.PredatesSecret(row.stored, row.current); got != row.want {
+			t.Errorf("%s: got %t, want %t", name, got, row.want)
+		}
+	}
+}

@@ -188,3 +188,19 @@ func TestValueComesBackEqualOrItsLossIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// Brittle can be encoded, but panics when it's decoded.
+type Brittle struct{ Cents int }
+
+func (Brittle) MarshalText() ([]byte, error) { return []byte("5"), nil }
+func (*Brittle) UnmarshalText([]byte) error  { panic("not implemented") }
+
+func TestResultWhoseDecoderPanicsIsUndecodable(t *testing.T) {
+	t.Parallel()
+	known, err := outcome.NewType(codec.MessagePack(), reflect.TypeFor[Brittle](), "result")
+	testenv.Must(t, err)
+	format := outcome.Format{MaxResult: math.MaxInt}
+	if _, _, loss, err := format.ResultAndLoss(driver.Key{}, known, &Brittle{5}); err != nil || !loss.Undecodable || loss.Panic == nil {
+		t.Errorf("got %+v and %v, want an undecodable value and the panic", loss, err)
+	}
+}

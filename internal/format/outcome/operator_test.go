@@ -53,6 +53,9 @@ func TestOperatorsResultIsReadAsJSONOrAsItIsShown(t *testing.T) {
 		{`5`, scalar[int]{5}},
 		{`"9.99"`, scalar[any]{"9.99"}},
 		{`"USDT"`, currency("USDT")},
+		{`[{"Cents": 5}]`, [1]sdkCharge{{Cents: 5}}},
+		{`{"Cents": 5}`, sdkRefund{Cents: 5}},
+		{`{"amount": 5, "Body": "ignored"}`, sdkRefund{Cents: 5}},
 		{`{"Cents": 5, "Fee": {"vat": 1}}`, bill{Cents: 5, Fee: fee{Tax: 1}}},
 	} {
 		got := reflect.New(reflect.TypeOf(row.want))
@@ -125,6 +128,21 @@ type sdkCharge struct {
 	Cents int    `json:"amount"`
 }
 
+// sdkRefund also has fields that JSON skips, under names that are easy to confuse with the others.
+type sdkRefund struct {
+	cents  int //nolint:unused // only its name matters
+	amount int //nolint:unused // only its name matters
+
+	Cents   int    `json:"amount"`
+	Reasons []int  `json:"reasons"`
+	Body    string `json:"-"`
+}
+
+func (r *sdkRefund) UnmarshalJSON(data []byte) error {
+	type plain sdkRefund
+	return json.Unmarshal(data, (*plain)(r))
+}
+
 func (c *sdkCharge) UnmarshalJSON(data []byte) error {
 	type plain sdkCharge
 	return json.Unmarshal(data, (*plain)(c))
@@ -152,6 +170,16 @@ func TestStepRefusesAMisspelledNameThatItsOwnUnmarshalJSONIgnores(t *testing.T) 
 		if err := outcome.DecodeFromOperator([]byte(result), &got); err != nil {
 			t.Fatal(err)
 		}
+		if err := outcome.CheckAllFieldsGiven([]byte(result), &got); (err != nil) != wantRefusal {
+			t.Errorf("%s: got %v, want a refusal: %t", result, err, wantRefusal)
+		}
+	}
+}
+
+func TestStepsResultMustHaveEveryFieldThatJSONWrites(t *testing.T) {
+	t.Parallel()
+	for result, wantRefusal := range map[string]bool{`{"Cents":0,"Reasons":[1]}`: false, `{"Reasons":[1]}`: true, `{"Cents":5}`: true} {
+		got := sdkRefund{Reasons: []int{1}}
 		if err := outcome.CheckAllFieldsGiven([]byte(result), &got); (err != nil) != wantRefusal {
 			t.Errorf("%s: got %v, want a refusal: %t", result, err, wantRefusal)
 		}
