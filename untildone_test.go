@@ -151,6 +151,11 @@ func TestUntilDoneCallThatResumeCannotContinueIsNotPending(t *testing.T) {
 		"in a transaction": {func(op *idem.Operation) error {
 			return untilDone(t, op, timesOut)(insideTransaction(t), "order-7")
 		}, idem.ErrConfig},
+		"a caller that already left": {func(op *idem.Operation) error {
+			ctx, leave := context.WithCancel(t.Context())
+			leave()
+			return untilDone(t, op, timesOut)(ctx, "order-7")
+		}, context.Canceled},
 		"a step that may have expired": {func(op *idem.Operation) error {
 			return untilDone(t, op, func(ctx context.Context) error {
 				engine.FromContext(ctx).RefuseStep()

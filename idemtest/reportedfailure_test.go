@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/transports/idemqueue"
 )
 
 var errLowBalance = errors.New("the balance is too low")
@@ -129,9 +132,156 @@ func TestFailureOptionThatCannotMatchIsRejected(t *testing.T) {
 		testenv.WantMessage(t, testenv.ErrorOf(newConfig(build, []Option{invalid})), "WithFailure")
 	}
 
-	c, err := newConfig(build, []Option{WithFailureStatus(http.StatusPaymentRequired)})
+	for _, row := range []struct {
+		build  func(*Process) Call
+		option Option
+		want   string
+	}{
+		{build, WithFailureStatus(http.StatusPaymentRequired), "use WithFailureError"},
+		{func(*Process) Call { return serveWithRecovery(nil, 0) }, everyErrorIsAFailure, "use WithFailureStatus"},
+		{func(*Process) Call {
+			return Message(func(context.Context, int) idemqueue.Decision { return idemqueue.Decision{} }, 0)
+		}, everyErrorIsAFailure, "works only with idemtest.Func or Do"},
+	} {
+		if report := playSchedule(t, row.build, faultSchedule{}, row.option).failureReport(); !strings.Contains(report, row.want) {
+			t.Errorf("got the report\n%s\nwant %q", report, row.want)
+		}
+	}
+}
+
+var (
+	everyErrorIsAFailure = WithFailureError(func(error) bool { return true })
+	declineIsAFailure    = WithFailureError(func(err error) bool { return errors.Is(err, errLowBalance) })
+)
+
+func playSchedule(t *testing.T, build func(*Process) Call, s faultSchedule, opts ...Option) *world {
+	t.Helper()
+	c, err := newConfig(build, opts)
 	testenv.Must(t, err)
-	if report := c.runSchedule(t, faultSchedule{}).failureReport(); !strings.Contains(report, "use WithFailureError") {
-		t.Errorf("got the report\n%s", report)
+	return c.runSchedule(t, s)
+}
+
+func TestSuccessOrAnErrorThatIsNoFailureMayBePaid(t *testing.T) {
+	t.Parallel()
+	build := func(p *Process) Call { return Func(paymentWith(p, idem.UntilDone(), false)) }
+	for _, w := range []*world{
+		playSchedule(t, build, faultSchedule{}, everyErrorIsAFailure),
+		playSchedule(t, build, faultSchedule{first: faultInjection{Outage, "before charge"}}, declineIsAFailure),
+	} {
+		if report := w.failureReport(); report != "" || w.countOccurrences("charge") != 1 {
+			t.Errorf("got %d charges and the report\n%s", w.countOccurrences("charge"), report)
+		}
+	}
+}
+
+func TestClientDoesNotRetryAfterAnErrorThatCountsAsAFailure(t *testing.T) {
+	t.Parallel()
+	calls := 0
+	playSchedule(t, func(*Process) Call {
+		return Do(func(context.Context) error { calls++; return errLowBalance })
+	}, faultSchedule{first: faultInjection{Outage, "before charge"}}, declineIsAFailure)
+	if calls != 2 {
+		t.Errorf("got %d calls, want the first one and the final duplicate", calls)
+	}
+}
+
+func TestFailureCountsOnlyAgainstEffectsThatNeedNoRetry(t *testing.T) {
+	t.Parallel()
+	const (
+		pays         = http.StatusOK
+		refuses      = http.StatusBadRequest
+		fails        = http.StatusInternalServerError
+		paysAndFails = http.StatusBadGateway
+		isBusy       = http.StatusServiceUnavailable
+	)
+	for name, row := range map[string]struct {
+		responses  []int
+		wantReport bool
+	}{
+		"before the payment":            {[]int{fails, pays, pays}, false},
+		"to a retry before the payment": {[]int{isBusy, fails, pays, pays}, false},
+		"to the final duplicate":        {[]int{refuses, paysAndFails}, true},
+	} {
+		w := playSchedule(t, func(p *Process) Call {
+			charge, op := p.Effect("charge", Keyed()), quietOperation(p, "payments", idem.AtLeastOnce)
+			return HTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				status := row.responses[0]
+				if row.responses = row.responses[1:]; status == pays || status == paysAndFails {
+					p.Must(testenv.ErrorOf(idem.Execute(r.Context(), "order-7", func(ctx context.Context) (string, error) { return step(ctx, charge) }, idem.On(op))))
+				}
+				w.WriteHeader(status)
+			}), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", http.NoBody))
+		}, faultSchedule{first: faultInjection{Outage, "before the refund"}}, WithFailureStatus(fails, paysAndFails))
+
+		if report := w.failureReport(); strings.Contains(report, "a caller was told of a failure") != row.wantReport {
+			t.Errorf("%s: got the report\n%s", name, report)
+		}
+		if timeline := strings.Join(w.timeline, "\n"); strings.Contains(timeline, "Resume") {
+			t.Errorf("%s: got Resume in a service that has none:\n%s", name, timeline)
+		}
+	}
+}
+
+func TestPanicsAndUnstoredOutcomesAreInjectedOnlyWhereTheOptionsAskForThem(t *testing.T) {
+	t.Parallel()
+	panics, outage := faultInjection{Panic, "after ask"}, faultInjection{Outage, "during the record"}
+	for name, row := range map[string]struct {
+		fault faultInjection
+		opts  []Option
+		want  bool
+	}{
+		"a panic":                       {panics, []Option{declineIsAFailure}, true},
+		"a panic without the option":    {panics, nil, false},
+		"an outage":                     {outage, []Option{declineIsAFailure, WantFailure()}, true},
+		"an outage without the option":  {outage, []Option{WantFailure()}, false},
+		"an outage without WantFailure": {outage, []Option{declineIsAFailure}, false},
+		"no fault":                      {faultInjection{}, []Option{declineIsAFailure, WantFailure()}, false},
+	} {
+		var errs []error
+		playSchedule(t, func(p *Process) Call {
+			pay := paymentWith(p, idem.UntilDone(), true)
+			return Do(func(ctx context.Context) error {
+				errs = append(errs, testenv.ErrorOf(pay(ctx)))
+				return errs[len(errs)-1]
+			})
+		}, faultSchedule{first: row.fault}, row.opts...)
+
+		if errors.Is(errs[0], idem.ErrPending) != row.want {
+			t.Errorf("%s: the first caller got %v, want a pending call: %t", name, errs[0], row.want)
+		}
+	}
+}
+
+func TestResponseOmitsWhatDiffersFromRunToRun(t *testing.T) {
+	t.Parallel()
+	for want, err := range map[string]*idem.Error{
+		"an error: " + idem.ErrPending.Error() + ": EOF": {Reason: idem.ErrPending, Detail: io.EOF.Error(), RetryAfter: 1, Key: "k"},
+		"an error: " + idem.ErrInProgress.Error():        {Reason: idem.ErrInProgress, Detail: "since noon", Owner: "process 7"},
+	} {
+		if got := responseForError(err); got.text != want || got.status != statusRetry {
+			t.Errorf("got %+v, want a retry after %q", got, want)
+		}
+	}
+}
+
+func TestOutcomeCanBeKeptFromTheStoreOnlyUnderALease(t *testing.T) {
+	t.Parallel()
+	c, err := newConfig(func(*Process) Call { return Call{} }, []Option{declineIsAFailure, WantFailure()})
+	testenv.Must(t, err)
+	key := driver.Key{Scope: "payments", ID: "order-7"}
+	for name, row := range map[string]struct{ holdsLease, isLastError, want bool }{
+		"a call's outcome":   {holdsLease: true, want: true},
+		"a job's last error": {holdsLease: true, isLastError: true},
+		"no lease":           {},
+	} {
+		w := c.newWorld(nil, faultSchedule{})
+		p := &Process{world: w, pointCounts: map[string]int{}, scheduledInjections: []faultInjection{{Outage, "during the record"}}}
+		w.jobLastErrorKeys[key] = row.isLastError
+		if row.holdsLease {
+			w.owners[key] = keyOwner{process: p}
+		}
+		if got := p.cannotStoreOutcome(key); got != row.want {
+			t.Errorf("%s: got an outage: %t, want %t", name, got, row.want)
+		}
 	}
 }

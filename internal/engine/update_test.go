@@ -101,3 +101,11 @@ func TestOutcomeIsResentToAnInMemoryStoreThatFailed(t *testing.T) {
 		seen.want(t, idem.NoticeRetry, 1) // the first attempt takes a fast path, which sends no notice
 	})
 }
+
+func TestOutcomeThatCameTooLateIsReportedAsALostLease(t *testing.T) {
+	t.Parallel()
+	store, seen := spy.New(t), new(notices)
+	store.CompleteHook = refusing(driver.ErrLost)
+	_ = call(t.Context(), operationOn(t, store, idem.AtLeastOnce, seen.observer()), succeed)
+	seen.want(t, idem.NoticeNotRecorded, 1, `payments "pay-42": the lease was lost`)
+}

@@ -11,8 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/metric/noop"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/idemotel"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -90,6 +94,30 @@ func TestGaugesShowHowLongAnAbandonedChargeCanBeSettled(t *testing.T) {
 		time.Sleep(time.Hour)
 		r.wantUnknownGauges(t, "outcomes=1 age=2h0m0s time_left=47h0m0s stale=0")
 	})
+}
+
+func TestGaugesShowTheOldestOutcomeAndTheFirstToExpireWhereverTheyAreListed(t *testing.T) {
+	t.Parallel()
+	for _, keys := range [][]string{{"a", "b"}, {"b", "a"}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRecorder(t)
+			op, err := r.operation(t, stores.Memory(t), idem.AtLeastOnce).With(idem.WithRetention(72*time.Hour), idem.WithRerunWindow(time.Hour))
+			testenv.Must(t, err)
+			for _, key := range keys {
+				_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
+					attempt, _ := idem.FromContext(ctx)
+					_ = attempt.StepKey("charge")
+					return context.DeadlineExceeded
+				}, idem.On(op))
+				time.Sleep(2 * time.Hour)
+			}
+
+			gauges, err := r.ObserveUnknown(op, countInterval)
+			testenv.Must(t, err)
+			r.wantUnknownGauges(t, "outcomes=2 age=3h0m0s time_left=68h0m0s stale=0")
+			testenv.Must(t, gauges.Unregister())
+		})
+	}
 }
 
 func TestGaugesShowUnknownOutcomesUntilTheyAreSettled(t *testing.T) {
@@ -212,4 +240,27 @@ func TestOnlyOneCountAtATimeMayUseAnAlias(t *testing.T) {
 	second, err := r.ObserveUnknown(onOtherStore, time.Minute)
 	testenv.Must(t, err)
 	testenv.Must(t, second.Unregister())
+}
+
+var errNoGauges = errors.New("gauges are not supported")
+
+type (
+	gaugelessProvider struct{ noop.MeterProvider }
+	gaugelessMeter    struct{ noop.Meter }
+)
+
+func (gaugelessProvider) Meter(string, ...metric.MeterOption) metric.Meter { return gaugelessMeter{} }
+
+func (gaugelessMeter) Float64ObservableGauge(string, ...metric.Float64ObservableGaugeOption) (metric.Float64ObservableGauge, error) {
+	return noop.Float64ObservableGauge{}, errNoGauges
+}
+
+func TestObserveUnknownFailsIfAGaugeCannotBeCreated(t *testing.T) {
+	t.Parallel()
+	telemetry, err := idemotel.New(idemotel.WithMeterProvider(gaugelessProvider{}))
+	testenv.Must(t, err)
+	_, err = telemetry.ObserveUnknown(stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce), time.Minute)
+	if !errors.Is(err, errNoGauges) {
+		t.Errorf("got %v, want the meter's error", err)
+	}
 }
