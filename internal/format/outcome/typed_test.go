@@ -33,12 +33,12 @@ func TestInterfacesInAnOperatorsResultTakeTheirValuesFromTheTypedCopy(t *testing
 			Count int
 		}
 		swapped struct {
-			Total any `json:"Net"`
+			Total any `json:"Net"` //nolint:tagliatelle // it has to be the name of the next field
 			Net   any `json:"rest"`
 		}
 		similar struct {
 			Net   any `json:"fee"`
-			Gross any `json:"FEE"`
+			Gross any `json:"FEE"` //nolint:tagliatelle // it has to differ only in case
 		}
 		shadowed struct {
 			cents any //nolint:unused // it only has the name that the operator entered
