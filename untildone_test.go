@@ -175,6 +175,16 @@ func TestUntilDoneCallThatResumeCannotContinueIsNotPending(t *testing.T) {
 	}
 }
 
+func TestResumableFunctionDoesNotHaveTheLimitsOrTheNameOfUntilDone(t *testing.T) {
+	t.Parallel()
+	op := newPayments(t, stores.Memory(t), "payments")
+	testenv.Must(t, wrapWith(t, op, nothing, idem.Resumable())(insideTransaction(t), "order-7"))
+
+	_, err := idem.Wrap(op, "refund", idem.KeyOf(strings.Clone), func(context.Context, string) (int, error) { return 0, nil },
+		idem.Resumable(), idem.WithFailOpen())
+	testenv.WantMessage(t, err, "Resumable: WithFailOpen")
+}
+
 func TestUntilDoneFunctionOutlastsItsCaller(t *testing.T) {
 	t.Parallel()
 	ctx, leave := context.WithCancel(t.Context())

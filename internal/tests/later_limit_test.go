@@ -100,6 +100,36 @@ func TestAnotherProcessRunsAJobThatWaitsForTheLimit(t *testing.T) {
 	})
 }
 
+func TestResumedJobsStayBelowTheSizeOfTheirStoresPool(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const pool = 20
+		store := batchingStore{overload.NewStore(t), traits.Hold(traits.Traits{JobSlots: traits.NewJobSlots(func() int { return pool })})}
+		op := stores.Operation(t, "billing", store, idem.AtLeastOnce)
+		var resumed atomic.Int64
+		finish := make(chan struct{})
+		renew, err := idem.LaterBatch(op, "renew", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+			if attempt, _ := idem.FromContext(ctx); attempt.Number() == 1 {
+				return context.DeadlineExceeded
+			}
+			resumed.Add(1)
+			<-finish
+			return nil
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, errors.Join(renew(t.Context(), numberedKeys("job", pool)), op.Drain(t.Context())))
+		time.Sleep(time.Hour)
+
+		time.AfterFunc(10*time.Second, func() {
+			if got := resumed.Load(); got == 0 || got >= pool {
+				t.Errorf("got %d jobs at once, want fewer than the pool's %d connections", got, pool)
+			}
+			close(finish)
+		})
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+	})
+}
+
 func TestStoreHearsOfABacklogOfNewJobsButNotOfAFew(t *testing.T) {
 	t.Parallel()
 	for jobs, want := range map[int]bool{10: false, 100: true} {

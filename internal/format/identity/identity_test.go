@@ -167,3 +167,16 @@ func TestRecordPredatesTheSecretOnlyIfJustTheRequestHasOne(t *testing.T) {
 		}
 	}
 }
+
+func TestShortenedScopeMayHideOtherScopes(t *testing.T) {
+	t.Parallel()
+	for stored, want := range map[string]bool{
+		identity.JoinScope("payments"):                            false,
+		identity.JoinScope("payments", "ann"):                     true,
+		identity.JoinScope("payments", strings.Repeat("a", 1000)): true,
+	} {
+		if got := identity.MayHaveScopes(stored); got != want {
+			t.Errorf("%q: got %t, want %t", stored, got, want)
+		}
+	}
+}

@@ -178,7 +178,10 @@ func TestStepRefusesAMisspelledNameThatItsOwnUnmarshalJSONIgnores(t *testing.T) 
 
 func TestStepsResultMustHaveEveryFieldThatJSONWrites(t *testing.T) {
 	t.Parallel()
-	for result, wantRefusal := range map[string]bool{`{"Cents":0,"Reasons":[1]}`: false, `{"Reasons":[1]}`: true, `{"Cents":5}`: true} {
+	for result, wantRefusal := range map[string]bool{
+		`{"Cents":0,"Reasons":[1]}`: false, `{"Reasons":[1]}`: true, `{"Cents":5}`: true,
+		`{"Cents":0,"why":[1]}`: false, // the type's own UnmarshalJSON may know another name
+	} {
 		got := sdkRefund{Reasons: []int{1}}
 		if err := outcome.CheckAllFieldsGiven([]byte(result), &got); (err != nil) != wantRefusal {
 			t.Errorf("%s: got %v, want a refusal: %t", result, err, wantRefusal)

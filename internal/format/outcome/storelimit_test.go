@@ -47,3 +47,18 @@ func TestFailureNeverExceedsTheStoresLimit(t *testing.T) {
 		}
 	}
 }
+
+// The header already names the only registered error, so its message is what's worth keeping.
+func TestFailureWithOneSentinelKeepsItsMessageInASmallStore(t *testing.T) {
+	t.Parallel()
+	frozen := errors.New("on hold")
+	format := outcome.Format{MaxResult: math.MaxInt, MaxStored: 36, Errors: []outcome.Error{{
+		Name:   "frozen-0",
+		Match:  func(err error) bool { return errors.Is(err, frozen) },
+		Encode: func(codec.Codec, error) ([]byte, error) { return nil, nil },
+	}}}
+	stored, _, err := format.Failure(paymentKey, codec.MessagePack(), frozen, false)
+	if err != nil || !strings.Contains(string(stored), "frozen-0") || !strings.Contains(string(stored), "on hold") {
+		t.Errorf("got %+q and %v, want the sentinel's name and its message", stored, err)
+	}
+}
