@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
 
 func TestNoEffectCoversTheStepsAroundAndInsideItsCaller(t *testing.T) {
@@ -133,4 +135,28 @@ func TestStepsFailureIsKeptLongerOnlyIfTheFallbackMayHaveHadAnEffect(t *testing.
 			wantEqual(t, "the card is tried again", err == nil, noEffect)
 		})
 	}
+}
+
+// keyLogger adds the key of the run in a line's context, as a service's log handler might.
+type keyLogger struct{ slog.Handler }
+
+func (h keyLogger) Handle(ctx context.Context, line slog.Record) error {
+	if attempt, ok := idem.FromContext(ctx); ok {
+		line.AddAttrs(slog.String("attempt_key", attempt.Key()))
+	}
+	return h.Handler.Handle(ctx, line)
+}
+
+func TestLogHandlerCanUseTheAttemptOfAStepThatLostItsLease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log testenv.Log
+		store := spy.New(t)
+		store.RenewHook = refusing(driver.ErrLost)
+		op := operationOn(t, store, idem.AtLeastOnce, idem.WithLogger(slog.New(keyLogger{log.Logger().Handler()})))
+		_ = call(t.Context(), op, func(ctx context.Context) error {
+			return step(context.WithoutCancel(ctx), "charge", sleeping(time.Minute))
+		})
+		log.WantLines(t, 2, "lease", "attempt_key=pay-42")
+	})
 }
