@@ -113,15 +113,17 @@ func TestBatchSharesAStatementButTreatsEachJobAsIfItCameAlone(t *testing.T) {
 func TestBatchStartsItsJobsWithOrWithoutATransaction(t *testing.T) {
 	t.Parallel()
 	for guarantee, statements := range map[idem.Guarantee]int{idem.AtLeastOnce: 0, idem.ExactlyOnce: 1} {
-		table := newJobTable(t)
-		jobs := operationOn(t, table, idem.AtLeastOnce)
-		enqueue := table.newBatch(t, jobs)
-		testenv.Must(t, call(t.Context(), operationOn(t, table, guarantee), func(ctx context.Context) error {
-			return enqueue(ctx, []string{"ann", "bob"})
-		}))
-		testenv.Must(t, jobs.Drain(t.Context()))
-		wantEqual(t, "statements in a transaction", len(table.statements), statements)
-		wantEqual(t, "runs", table.runs.Load(), 2)
+		synctest.Test(t, func(t *testing.T) {
+			table := newJobTable(t)
+			jobs := operationOn(t, table, idem.AtLeastOnce)
+			enqueue := table.newBatch(t, jobs)
+			testenv.Must(t, call(t.Context(), operationOn(t, table, guarantee), func(ctx context.Context) error {
+				return enqueue(ctx, []string{"ann", "bob"})
+			}))
+			testenv.Must(t, jobs.Drain(t.Context()))
+			wantEqual(t, "statements in a transaction", len(table.statements), statements)
+			wantEqual(t, "runs", table.runs.Load(), 2)
+		})
 	}
 }
 
