@@ -51,7 +51,7 @@ func TestEqualDocumentsHaveTheSameForm(t *testing.T) {
 func TestAmbiguousDocumentsAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, doc := range []string{
-		``, `{`, `[1,`, `{"a":1,"a":1}`, `{"a":1,"\u0061":2}`, `{"x":{"a":1,"a":2}}`, `1 2`, `{} {}`, `nul`, `01`, `{"a"}`,
+		``, `{`, `[1,`, `{"a":1,"a":1}`, `{"a":1,"\u0061":2}`, `{"x":{"a":1,"a":2}}`, `1 2`, `{} {}`, `nul`, `01`, `{"a"}`, "\"\t\"",
 		`"\ud800"`, `"\udc00\ud800"`, `"\ud800x"`, `"\ud800\u0041"`, "\"\xff\"", "{\"\xed\xa0\x80\":1}", `{"\udfff":1}`,
 		`1e99999999999999999999`, `1e2147483648`, `1e1073741825`, `1e-1073741825`,
 		strings.Repeat("[", 1001) + strings.Repeat("]", 1001),
@@ -59,6 +59,18 @@ func TestAmbiguousDocumentsAreRefused(t *testing.T) {
 	} {
 		if got, err := canonical.Append(nil, []byte(doc)); err == nil {
 			t.Errorf("%.60s: %.80s", doc, got)
+		}
+	}
+}
+
+func TestRefusalNamesItsCauseWhereverThatIsInTheDocument(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{`{"a":1,"a":2}`, `"\ud800"`, `{"\ud800":1}`, `1e2147483648`} {
+		_, want := canonical.Append(nil, []byte(value))
+		for _, doc := range []string{"[1," + value + "]", `{"x":` + value + "}"} {
+			if _, err := canonical.Append(nil, []byte(doc)); err == nil || err.Error() != want.Error() || err.Error() == "invalid JSON document" {
+				t.Errorf("%s: got %v, want the cause, as in %v", doc, err, want)
+			}
 		}
 	}
 }
