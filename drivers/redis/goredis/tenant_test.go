@@ -3,6 +3,7 @@ package idemgoredis_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 type tenantKey struct{}
@@ -75,5 +77,38 @@ func TestTenantsOfAHookShareNeitherPipelinesNorAnswers(t *testing.T) {
 	}
 	if runs.Load() != tenants {
 		t.Errorf("got %d runs, want %d", runs.Load(), tenants)
+	}
+}
+
+// requiresTenant is a hook that panics if a script's context has no tenant.
+type requiresTenant struct{ byTenant }
+
+func (h requiresTenant) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return h.byTenant.ProcessHook(func(ctx context.Context, command redis.Cmder) error {
+		if name := command.Name(); (name == "eval" || name == "evalsha") && ctx.Value(tenantKey{}) == nil {
+			panic("the context has no tenant")
+		}
+		return next(ctx, command)
+	})
+}
+
+func TestNewJobWaitsForResumeIfAHookPanicsWithoutItsTenant(t *testing.T) {
+	t.Parallel()
+	client := dial(t, standalone(t))
+	client.AddHook(requiresTenant{})
+	op := stores.Operation(t, "events", open(t, client), idem.AtLeastOnce)
+	var runs []any
+	announce, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {
+		runs = append(runs, ctx.Value(tenantKey{}))
+		return nil
+	})
+	testenv.Must(t, err)
+
+	ofTenant := context.WithValue(t.Context(), tenantKey{}, "acme")
+	testenv.Must(t, announce(ofTenant, "order-7"))
+	testenv.Must(t, op.Drain(t.Context()))
+	testenv.Must(t, op.ResumeOnce(ofTenant))
+	if len(runs) != 1 || runs[0] != "acme" {
+		t.Errorf("the job ran for %v, want one run for acme", runs)
 	}
 }

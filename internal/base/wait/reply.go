@@ -2,6 +2,8 @@ package wait
 
 import (
 	"context"
+	"fmt"
+	"runtime/debug"
 	"time"
 )
 
@@ -19,12 +21,20 @@ type Reply[T any] struct {
 // Request calls send and returns its results. If send is still running 25 ms after ctx is done,
 // Request abandons it and returns ctx's error. The request then continues, and may still take
 // effect.
+//
+// If send panics, so does Request, where its caller can recover. The panic of an abandoned request is
+// dropped, like its results.
 func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	if ctx.Done() == nil {
 		return send()
 	}
 	replies := make(chan Reply[T], 1)
 	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				replies <- Reply[T]{Err: &requestPanicError{cause: cause, stack: debug.Stack()}}
+			}
+		}()
 		GrowStack()
 		result, err := send()
 		replies <- Reply[T]{result, err}
@@ -33,8 +43,19 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	if !ok {
 		r.Err = ctx.Err()
 	}
+	if panicked, ok := r.Err.(*requestPanicError); ok { //nolint:errorlint // it's never wrapped
+		panic(panicked)
+	}
 	return r.Result, r.Err
 }
+
+// requestPanicError keeps the stack of a request's goroutine, which a second panic wouldn't show.
+type requestPanicError struct {
+	cause any
+	stack []byte
+}
+
+func (e *requestPanicError) Error() string { return fmt.Sprintf("%v\n\n%s", e.cause, e.stack) }
 
 // Receive waits for a value from c. It gives up and returns false 25 ms after ctx is done.
 func Receive[T any](ctx context.Context, c <-chan T) (value T, ok bool) {

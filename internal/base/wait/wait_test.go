@@ -3,7 +3,9 @@ package wait_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +58,38 @@ func TestRequestThatIgnoresItsContextIsAbandoned(t *testing.T) {
 		_, err := wait.Request(ctx, func() (int, error) { return <-never, nil })
 		if took, want := time.Since(began), 1025*time.Millisecond; !errors.Is(err, context.DeadlineExceeded) || took != want {
 			t.Errorf("got %v after %v, want the error of the context after %v", err, took, want)
+		}
+	})
+}
+
+func panicInHook() (int, error) { panic("the context has no tenant") }
+
+func TestPanicOfARequestReachesItsCallerWithItsStack(t *testing.T) {
+	t.Parallel()
+
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.HasPrefix(got, "the context has no tenant") || !strings.Contains(got, "panicInHook") {
+			t.Errorf("got the panic %q, want the hook's text and stack", got)
+		}
+	}()
+	_, _ = wait.Request(t.Context(), panicInHook)
+}
+
+func TestPanicOfAnAbandonedRequestDoesNotEndTheProcess(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		abandoned := make(chan struct{})
+		defer close(abandoned)
+
+		_, err := wait.Request(ctx, func() (int, error) {
+			<-abandoned
+			return panicInHook()
+		})
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want the error of the context", err)
 		}
 	})
 }
