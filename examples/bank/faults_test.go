@@ -14,6 +14,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
+const lateRetry = 3 * 24 * time.Hour
+
 func TestDebitIsRolledBackIfTheCreditFails(t *testing.T) {
 	t.Parallel()
 	d, w := newDatabase(t), httptest.NewRecorder()

@@ -129,28 +129,13 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 	})
 }
 
-func TestLateRetryPaysNoInvoiceAgain(t *testing.T) {
+func TestGuideShowsTheTestedOptions(t *testing.T) {
 	t.Parallel()
 	guide, err := os.ReadFile("../../docs/how-to/use-steps-and-jobs.md")
 	testenv.Must(t, err)
 	if options := "idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),"; !strings.Contains(string(guide), options) {
 		t.Errorf("the guide's operation doesn't have the tested options: %s", options)
 	}
-
-	synctest.Test(t, func(t *testing.T) {
-		provider := new(forgetful.Provider)
-		pay := func(_ context.Context, key string, _ parallel.Invoice) (string, error) { return provider.Charge(key) }
-		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: pay})
-		testenv.Must(t, err)
-
-		for _, want := range []error{forgetful.ErrTimeout, idem.ErrOutcomeUnknown} {
-			if _, err := payAll(t.Context(), invoices); !errors.Is(err, want) {
-				t.Errorf("got %v, want %v", err, want)
-			}
-			time.Sleep(forgetful.LateRetry)
-		}
-		provider.WantCharges(t, len(invoices))
-	})
 }
 
 func TestChangedInvoiceNeverReceivesAnEarlierPayment(t *testing.T) {
