@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/forgetful"
 	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -23,8 +24,8 @@ func TestRerunWindowChargesOnceWhateverFails(t *testing.T) {
 	settled := 0
 	for seed := range uint64(400) {
 		b := billWithFaults(t, seed, idem.WithRerunWindow(rerunWindow))
-		if b.provider.charges != 1 {
-			t.Errorf("seed %d: got %d charges, want 1", seed, b.provider.charges)
+		if got := b.provider.Charges(); got != 1 {
+			t.Errorf("seed %d: got %d charges, want 1", seed, got)
 		}
 		settled += b.settled
 	}
@@ -37,7 +38,7 @@ func TestRerunWindowChargesOnceWhateverFails(t *testing.T) {
 func TestFaultsChargeTwiceWithoutARerunWindow(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(50) {
-		if billWithFaults(t, seed).provider.charges > 1 {
+		if billWithFaults(t, seed).provider.Charges() > 1 {
 			return
 		}
 	}
@@ -51,7 +52,7 @@ func billWithFaults(t *testing.T, seed uint64, opts ...idem.OperationOption) (b 
 	synctest.Test(t, func(t *testing.T) {
 		b = &billing{
 			t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), opts: opts, store: stores.Memory(t),
-			provider: &forgetfulProvider{firstSeen: map[string]time.Time{}}, resumable: seed&1 != 0, reconciles: seed&2 != 0,
+			resumable: seed&1 != 0, reconciles: seed&2 != 0,
 		}
 		for range 12 {
 			b.retryWithFaults()
@@ -76,7 +77,7 @@ type billing struct {
 	opts   []idem.OperationOption
 
 	store                 *idemmemory.Store
-	provider              *forgetfulProvider
+	provider              forgetful.Provider
 	resumable, reconciles bool
 	settled               int // how often an operator recorded an outcome
 }
@@ -117,7 +118,7 @@ func (b *billing) startProcess(store *faultyStore, fault chargeFault) (*idem.Ope
 			if fault.down {
 				return idem.Outcome{}, errProviderIsDown
 			}
-			return b.provider.outcome(), nil
+			return b.outcomeAtProvider(), nil
 		}
 		opts = append(opts, idem.WithReconcile(lookUp), idem.WithReconcileAfter(time.Minute))
 	}
@@ -133,7 +134,7 @@ func (b *billing) startProcess(store *faultyStore, fault chargeFault) (*idem.Ope
 			return false, errProviderIsDown
 		}
 		attempt, _ := idem.FromContext(ctx)
-		b.provider.charge(attempt.StepKey("charge"))
+		_, _ = b.provider.Charge(attempt.StepKey("charge")) // the fault decides whether the reply is lost
 		if fault.timesOut {
 			return false, context.DeadlineExceeded
 		}
@@ -151,13 +152,20 @@ func (b *billing) startProcess(store *faultyStore, fault chargeFault) (*idem.Ope
 	return op, wrapped
 }
 
+func (b *billing) outcomeAtProvider() idem.Outcome {
+	if b.provider.Charges() == 0 {
+		return idem.NotRun()
+	}
+	return idem.Succeeded(true)
+}
+
 // settleUnknownOutcomes does what the runbook asks of an operator, and reports whether the invoice
 // was listed.
 func (b *billing) settleUnknownOutcomes() (listed bool) {
 	op, _ := b.startProcess(&faultyStore{Store: b.store}, chargeFault{})
 	for unknown, err := range op.Unknown(b.t.Context()) {
 		testenv.Must(b.t, err)
-		testenv.Must(b.t, testenv.ErrorOf(unknown.Resolve(b.t.Context(), b.provider.outcome())))
+		testenv.Must(b.t, testenv.ErrorOf(unknown.Resolve(b.t.Context(), b.outcomeAtProvider())))
 		b.settled++
 		listed = true
 	}
@@ -189,31 +197,6 @@ type chargeFault struct {
 	delay    time.Duration // how long the function works before it sends the charge
 	down     bool          // the provider receives nothing
 	timesOut bool          // the provider charges, but its reply is lost
-}
-
-// forgetfulProvider recognizes an idempotency key for 24 hours.
-type forgetfulProvider struct {
-	mu        sync.Mutex
-	firstSeen map[string]time.Time
-	charges   int
-}
-
-func (p *forgetfulProvider) charge(key string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if time.Since(p.firstSeen[key]) >= day {
-		p.firstSeen[key] = time.Now()
-		p.charges++
-	}
-}
-
-func (p *forgetfulProvider) outcome() idem.Outcome {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.charges == 0 {
-		return idem.NotRun()
-	}
-	return idem.Succeeded(true)
 }
 
 type storeFault int

@@ -56,12 +56,17 @@ func (p *Provider) Charge(key string) (id string, err error) {
 	return id, nil
 }
 
+// Charges returns how many charges the provider made.
+func (p *Provider) Charges() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.charges
+}
+
 // WantCharges fails the test unless the provider made that many charges.
 func (p *Provider) WantCharges(tb testing.TB, want int) {
 	tb.Helper()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.charges != want {
-		tb.Errorf("the provider made %d charges, want %d", p.charges, want)
+	if got := p.Charges(); got != want {
+		tb.Errorf("the provider made %d charges, want %d", got, want)
 	}
 }
