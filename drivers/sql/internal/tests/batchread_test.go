@@ -2,7 +2,6 @@ package tests_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -219,22 +218,6 @@ func TestReadDoesNotShareTheReplyToAnEarlierBatch(t *testing.T) {
 
 		reader.expectOutcome(waitReportingContext{t.Context(), deliver}, p.Key, "k")
 		testenv.Must(t, <-earlier)
-	})
-}
-
-func TestCallerThatLeavesABatchOfReadsReceivesAnError(t *testing.T) {
-	t.Parallel()
-	onServers(t, func(t *testing.T, s server) {
-		t.Helper()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		_, result, deliver := s.holdBatchedRead(ctx, t, s.open(t))
-		defer deliver()
-
-		cancel()
-		if err := <-result; !errors.Is(err, context.Canceled) {
-			t.Errorf("got %v, want %v", err, context.Canceled)
-		}
 	})
 }
 

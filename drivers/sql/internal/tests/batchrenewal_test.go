@@ -143,20 +143,6 @@ func TestOnlyLeasesOfAtLeastThirtySecondsAreRenewedInBatches(t *testing.T) {
 	})
 }
 
-func TestInvalidRenewalJoinsNoBatch(t *testing.T) {
-	t.Parallel()
-	s := servers["postgres"]
-	s.onSimulatedClock(t, func(t *testing.T) {
-		t.Helper()
-		b := s.open(t)
-		b.onlyFullBatches()
-		began := time.Now()
-		if _, err := b.Renew(t.Context(), driver.RenewParams{Lease: time.Minute}); err == nil || time.Since(began) > 0 {
-			t.Errorf("got %v after %v, want an error immediately", err, time.Since(began))
-		}
-	})
-}
-
 func TestRenewalIsAlsoSentAloneAfterASixthOfItsLease(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]

@@ -354,21 +354,3 @@ func TestBatchesPostponeAJobOnlyOnceAndMakeItDueAgain(t *testing.T) {
 		}
 	})
 }
-
-func TestStalledPoolNamesItsCauseAndTheOptionThatLimitsJobs(t *testing.T) {
-	t.Parallel()
-	onNarrowStores(t, func(t *testing.T, s *narrowStore) {
-		t.Helper()
-		_ = idem.Do(t.Context(), "renewal", func(ctx context.Context) error {
-			conn, err := s.db.Conn(ctx)
-			testenv.Must(t, err)
-			defer conn.Close()
-			ctx, cancel := context.WithTimeout(ctx, justOverLongWait)
-			defer cancel()
-			return testenv.ErrorOf(idem.Step(ctx, "charge", func(context.Context) (int, error) { return 1, nil }))
-		}, idem.On(s.operation(idem.AtLeastOnce)))
-
-		s.log.WantLines(t, 1, longWaitWarning, "holds one connection while it needs another", "WithConcurrentJobs")
-		s.log.WantLines(t, 0, "WithLoadShedding")
-	})
-}

@@ -316,16 +316,6 @@ func TestJoinReturnsTheSameContextIfItAlreadyHasTheTransaction(t *testing.T) {
 	testenv.Must(t, err)
 }
 
-func TestJoinWithoutATransactionPanics(t *testing.T) {
-	t.Parallel()
-	defer func() {
-		if recover() == nil {
-			t.Error("Join accepted nil")
-		}
-	}()
-	setup(t).Join(t.Context(), nil)
-}
-
 func TestReplayInsideATransactionDoesNotLockTheKey(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {

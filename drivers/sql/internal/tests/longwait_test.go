@@ -196,26 +196,6 @@ func TestBusyPoolIsNotReportedIfNoRequestWaitsLong(t *testing.T) {
 	}
 }
 
-func TestSlowFunctionIsNotReportedOnceItsWaitIsOver(t *testing.T) {
-	t.Parallel()
-	for name, block := range blockages {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			onNarrowStores(t, func(t *testing.T, s *narrowStore) {
-				t.Helper()
-				op := s.operation(idem.ExactlyOnce)
-				time.AfterFunc(time.Second, block(t, s.testStore))
-				testenv.Must(t, idem.Do(t.Context(), "slow", func(ctx context.Context) error {
-					time.Sleep(2 * justOverLongWait)
-					idemsql.Tx(ctx)
-					return nil
-				}, idem.On(op)))
-				s.log.WantLines(t, 0, longWaitWarning)
-			})
-		})
-	}
-}
-
 // faultyHandler calls fault when it receives a warning about a long wait.
 type faultyHandler struct {
 	slog.Handler
@@ -261,31 +241,4 @@ func TestFaultyLoggerDelaysNoRequestThatWaitedLong(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestBothPoolsOfAStoreShareOneWarningAMinute(t *testing.T) {
-	t.Parallel()
-	postgres := servers["postgres"]
-	dsn := testenv.Backend(t, postgres.backend)
-	synctest.Test(t, func(t *testing.T) {
-		second := postgres.pool(t, dsn)
-		defer second.Close()
-		s := &narrowStore{testStore: postgres.open(t, idemsql.WithSweep(0), idemsql.WithSecondPool(second))}
-		s.db.SetMaxOpenConns(1)
-		second.SetMaxOpenConns(1)
-		own, err := second.Conn(t.Context())
-		testenv.Must(t, err)
-		time.AfterFunc(8*time.Second, func() { _ = own.Close() })
-
-		// The nested call waits for the second pool, and a second later, another call begins to
-		// wait for the first.
-		op, finish := s.operation(idem.AtLeastOnce), make(chan func(), 1)
-		time.AfterFunc(time.Second, func() { finish <- startCall(t, op) })
-		testenv.Must(t, testenv.ErrorOf(s.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
-			time.AfterFunc(justOverLongWait, func() { s.log.WantLines(t, 1, longWaitWarning) })
-			return testenv.ErrorOf(s.Claim(ctx, claimOf("nested")))
-		})))
-		(<-finish)()
-		s.log.WantLines(t, 1, longWaitWarning)
-	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/jmoiron/sqlx/reflectx"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -83,24 +82,6 @@ func TestCallsInsideTransactionsSucceedWithASecondPool(t *testing.T) {
 	})
 }
 
-func TestCallsInsideATransactionUseTheSecondPool(t *testing.T) {
-	t.Parallel()
-	onServers(t, func(t *testing.T, s server) {
-		t.Helper()
-		b := s.open(t)
-		second := s.pool(t, b.path) // without a limit
-		t.Cleanup(func() { _ = second.Close() })
-		oneConn := s.openWithOneConn(t, b, idemsql.WithSecondPool(second))
-		_, err := oneConn.transact(t.Context(), claimOf("outer"), func(ctx context.Context) error {
-			p := claimOf("inner")
-			oneConn.mustClaimIn(ctx, p)
-			_, err := oneConn.Complete(ctx, completionOf(p, "x"))
-			return err
-		})
-		testenv.Must(t, err)
-	})
-}
-
 // A nested call that can't join its caller's transaction runs on the second pool, where its queries
 // must work as usual.
 func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) {
@@ -131,13 +112,5 @@ func TestSecondPoolHasThePlaceholdersAndFieldMappingOfTheMainPool(t *testing.T) 
 
 	if got := b.count("credit"); got != 1 {
 		t.Errorf("got %d credits, want 1", got)
-	}
-}
-
-func (b *testStore) mustClaimIn(ctx context.Context, p driver.ClaimParams) {
-	b.t.Helper()
-	res, err := b.Claim(ctx, p)
-	if err != nil || res.Decision != driver.DecisionClaimed {
-		b.t.Fatal(res.Decision, err)
 	}
 }

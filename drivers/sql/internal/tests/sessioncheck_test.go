@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
-	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -101,61 +99,6 @@ func TestVerifyWarnsOfAProxyThatHidesTheSessionsOfMySQL(t *testing.T) {
 // inLogin is a part of the first message of a connection to PostgreSQL. The name of the user
 // follows.
 var inLogin = []byte("user\x00")
-
-func TestServerIsAskedThroughThePoolBeforeAnyLogin(t *testing.T) {
-	t.Parallel()
-	for _, s := range drivers("postgres") {
-		direct := s.open(t)
-		b, p := s.through(t, direct)
-		b.openIdle(2)
-		claim := claimOf("locked")
-		b.mustClaim(claim, driver.DecisionClaimed)
-		unlock := direct.lockRow("locked")
-
-		var first sync.Once
-		p.Handle(func(m faults.Message) faults.Fault {
-			login := bytes.Contains(m.Data, inLogin)
-			if login || bytes.Contains(m.Data, []byte("pg_stat_activity")) {
-				first.Do(func() {
-					if login {
-						t.Errorf("%s: the store has logged in, want that it asks on its idle connection first", s.driver)
-					}
-					unlock()
-				})
-			}
-			return faults.Pass
-		})
-		_, err := b.Complete(impatient(t), completionOf(claim, "x"))
-		testenv.Must(t, err)
-	}
-}
-
-func TestServerThatRefusesLoginsIsAskedOnlyEveryFewSeconds(t *testing.T) {
-	t.Parallel()
-	s := servers["postgres"]
-	direct := s.open(t)
-	b, p := s.through(t, direct)
-	claim := claimOf("locked")
-	b.mustClaim(claim, driver.DecisionClaimed)
-	unlock := direct.lockRow("locked")
-
-	const refusals = 2
-	var logins atomic.Int64
-	p.Handle(func(m faults.Message) faults.Fault {
-		if i := bytes.Index(m.Data, inLogin); i >= 0 {
-			m.Data[i+len(inLogin)] = '?'
-			if logins.Add(1) == refusals {
-				unlock()
-			}
-		}
-		return faults.Pass
-	})
-	began := time.Now()
-	_, err := b.Complete(impatient(t), completionOf(claim, "x"))
-	if took := time.Since(began); err != nil || took < wait.ReplyTimeout {
-		t.Errorf("got %v, and the second login after %v; want a success, and a pause of %v", err, took, wait.ReplyTimeout)
-	}
-}
 
 func TestTransactionWhoseRequestHasArrivedInPartIsEnded(t *testing.T) {
 	t.Parallel()

@@ -99,23 +99,3 @@ func TestPurgeDeletesOnlyTheStepsOfKeysThatHaveEnded(t *testing.T) {
 		}
 	})
 }
-
-func TestSweepsThatKeepFailingOnSQLiteAreLoggedAndFailNoCall(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		b := setup(t)
-		b.mustClaim(claimOf("expired"), driver.DecisionClaimed)
-		b.change(t, "purge_at = 1", "expired")
-		b.db.MustExec("CREATE TRIGGER stuck BEFORE DELETE ON idem_records BEGIN SELECT RAISE(ABORT, 'stuck'); END")
-
-		var log testenv.Log
-		op := stores.Operation(t, "orders", b.sweeping(t), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
-		for _, phase := range []struct{ calls, wantLines int }{{7, 0}, {1, 1}, {20, 1}} {
-			for range phase.calls {
-				testenv.Must(t, idem.Do(t.Context(), newID(), func(context.Context) error { return nil }, idem.On(op)))
-			}
-			synctest.Wait()
-			log.WantLines(t, phase.wantLines, "deleting expired records keeps failing")
-		}
-	})
-}

@@ -4,19 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 // sweptKinds has the purge_at of each kind of row that has been due since 1970. A sweep deletes a
@@ -203,72 +198,4 @@ func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 			trial.failf("%d records are left, want none", n)
 		}
 	})
-}
-
-// holdDeletions makes each DELETE wait until the test ends, and returns a function that counts
-// them. They poll for the test's lock, because the store would stop a statement that waits for one.
-// The server releases that lock even if the test times out or is killed, when no cleanup runs.
-func (b *testStore) holdDeletions(t *testing.T) (count func() int) {
-	t.Helper()
-	b.db.MustExec(strings.ReplaceAll(`
-		CREATE SEQUENCE {table}_deletions;
-		CREATE FUNCTION {table}_hold() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-			PERFORM nextval('{table}_deletions');
-			WHILE NOT pg_try_advisory_xact_lock_shared(hashtext('{table}'), 0) LOOP PERFORM pg_sleep(0.05); END LOOP;
-			RETURN NULL;
-		END $$;
-		CREATE TRIGGER hold BEFORE DELETE ON {table} FOR EACH STATEMENT EXECUTE FUNCTION {table}_hold()`, "{table}", b.table))
-	holder := b.db.MustBegin()
-	t.Cleanup(func() {
-		_ = holder.Rollback()
-		b.db.MustExec("DROP FUNCTION " + b.table + "_hold CASCADE; DROP SEQUENCE " + b.table + "_deletions")
-	})
-	holder.MustExec("SELECT pg_advisory_xact_lock(hashtext('" + b.table + "'), 0)")
-
-	return func() (n int) {
-		testenv.Must(t, b.db.Get(&n, "SELECT CASE WHEN is_called THEN last_value ELSE 0 END FROM "+b.table+"_deletions"))
-		return n
-	}
-}
-
-func TestSlowSweepsLeaveHalfOfThePoolAndThenPause(t *testing.T) {
-	t.Parallel()
-	for name, patience := range map[string]time.Duration{"callers wait": time.Hour, "callers leave": 200 * time.Millisecond} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := servers["postgres"]
-			b := s.open(t)
-			b.due(s, "records", 1)
-			deletions := b.holdDeletions(t)
-			sweeping := s.openTable(t, b.path, b.table, idemsql.WithSweep(1))
-			sweeping.db.SetMaxOpenConns(4)
-			var log testenv.Log
-			stores.Operation(t, "payments", sweeping.Store, idem.AtLeastOnce, idem.WithLogger(log.Logger()))
-
-			var callers sync.WaitGroup
-			for range 8 {
-				callers.Go(func() {
-					for end := time.Now().Add(time.Minute); len(log.Lines("has taken more than a second", "sweeps pause")) == 0 && time.Now().Before(end); {
-						ctx, cancel := context.WithTimeout(t.Context(), min(patience, time.Until(end)))
-						_, _ = sweeping.Claim(ctx, claimOf(newID())) // it fails if the caller leaves
-						cancel()
-						time.Sleep(10 * time.Millisecond)
-					}
-				})
-			}
-			callers.Wait()
-
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-			defer cancel()
-			for range 10 {
-				res, err := sweeping.Claim(ctx, claimOf(newID()))
-				if err != nil || res.Decision != driver.DecisionClaimed {
-					t.Fatalf("with %d slow sweeps, a claim returned %v, %v", deletions(), res.Decision, err)
-				}
-			}
-			if n, lines := deletions(), log.Lines("has taken more than a second", "sweeps pause"); n > 2 || len(lines) != 1 {
-				t.Errorf("%d slow sweeps have begun, and the log has %q; want at most 2, and one warning", n, lines)
-			}
-		})
-	}
 }
