@@ -118,4 +118,7 @@ func TestListDownloadsOnlyTheRecordsWithTheIDOrState(t *testing.T) {
 			t.Errorf("%+v: got %d records from %d documents, want one of each", p, len(records), received.Load())
 		}
 	}
+	if records, _ := listAll(t, store, driver.ListParams{SkipCompleted: true, Limit: 50}); len(records) != 21 {
+		t.Errorf("without a state, got %d records, want the released ones too", len(records))
+	}
 }

@@ -432,3 +432,17 @@ func TestJobIsStoredImmediatelyUnlessBothTheEngineAndTheDialectBatchIt(t *testin
 		s.wantRequests("public.schedule")
 	})
 }
+
+func TestListedJobSkipsTheBatchOfNewClaims(t *testing.T) {
+	t.Parallel()
+	runStagedCases(t, map[string]bool{"with batches": true, "without": false}, func(t *testing.T, batches bool) {
+		t.Helper()
+		s := newJobStore(t, new(batch.Probe), nil, nil)
+		if !batches {
+			s.dispatcher.batcher = &batcher{db: &s.db}
+		}
+		s.listJobs(1, waitingJob)
+		wantExactly(t, testenv.ErrorOf(s.Claim(t.Context(), jobClaim("0"))))
+		s.wantRequests("no batch claim", stagedOnlyIf(batches, "batch takeover"), stagedOnlyIf(!batches, "take over"))
+	})
+}

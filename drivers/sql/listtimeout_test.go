@@ -6,6 +6,8 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+	"github.com/idem-go/idem/drivers/sql/internal/row/param"
+	"github.com/idem-go/idem/internal/format/identity"
 )
 
 func TestSearchContinuesInWindowsOnlyIfItsScanExceedsTheStatementTimeout(t *testing.T) {
@@ -39,5 +41,16 @@ func TestSearchInATransactionReportsItsStatementTimeout(t *testing.T) {
 	server := newStubServer(t, PostgreSQL, stubReplies{stmt.IsSmall: stubRow(int64(1)), stmt.ScanByID: {err: stateError(queryCanceled)}})
 	if _, err := server.store.List(server.begin(t), driver.ListParams{Limit: 2, ID: "order"}); !errors.Is(err, stateError(queryCanceled)) {
 		t.Errorf("got %v, want the timeout", err)
+	}
+}
+
+func TestServerSearchesForFailedJobsInTheWholeTableUnlessAScopeNarrowsIt(t *testing.T) {
+	t.Parallel()
+	for scope, want := range map[string]stmt.ID{"": stmt.ScanFailedJobs, "emails": stmt.ListFailedJobs} {
+		server := newStubServer(t, PostgreSQL, stubReplies{stmt.IsSmall: stubRow(int64(1))})
+		_, err := server.store.List(t.Context(), driver.ListParams{Limit: 2, FailedJobs: true, Scope: scope})
+		if wanted, _ := server.lastArgs(want)[param.Wanted].([]byte); err != nil || string(wanted) != identity.JobScopePart {
+			t.Errorf("in the scope %q: got %v and a search for %q", scope, err, wanted)
+		}
 	}
 }

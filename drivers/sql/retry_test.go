@@ -218,3 +218,19 @@ func TestLongWaitOnSQLiteIsBlamedOnOverloadOnlyWhileRequestsSucceed(t *testing.T
 		}
 	})
 }
+
+func TestRenewalsOnASecondPoolDoNotHideThatTheFirstIsStalled(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStagedStore(t, MySQL, staging{"renew": {stagedWrite}})
+		s.addSecondPool()
+		watch := s.db.pool.conns.NewWaitWatch()
+		watch.Start()
+		for range 10 {
+			time.Sleep(time.Second)
+			wantExactly(t, batchables["renewal"].send(t.Context(), s, "order"))
+		}
+		watch.Stop()
+		s.logged.WantLines(t, 1, "the pool lent no connection")
+	})
+}

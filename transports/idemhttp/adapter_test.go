@@ -201,14 +201,15 @@ func TestDeclinedCommitGoesWhereTheHandlersOwnErrorWould(t *testing.T) {
 	}
 }
 
+func unrepeatable(rest restOfChain) restOfChain {
+	return func(w http.ResponseWriter, r *http.Request, link *chain.Link) {
+		idemhttp.DoNotRepeat(w, r)
+		rest(w, r, link)
+	}
+}
+
 func TestRouterKeepsNothingFromARunThatWasRolledBack(t *testing.T) {
 	t.Parallel()
-	unrepeatable := func(rest restOfChain) restOfChain {
-		return func(w http.ResponseWriter, r *http.Request, link *chain.Link) {
-			idemhttp.DoNotRepeat(w, r)
-			rest(w, r, link)
-		}
-	}
 	conflicting := func(t *testing.T) *stubRoute {
 		t.Helper()
 		route := newStubRoute(t, likeGin, idem.ExactlyOnce, nil)
@@ -222,7 +223,6 @@ func TestRouterKeepsNothingFromARunThatWasRolledBack(t *testing.T) {
 		route.wants(t, func(w http.ResponseWriter, _ *http.Request, link *chain.Link) {
 			if route.runs == 1 {
 				link.End.Errors = chain.Returned(driver.ErrConflict)
-				return
 			}
 			w.WriteHeader(http.StatusCreated)
 		}, "sent 201", 2)
@@ -231,14 +231,36 @@ func TestRouterKeepsNothingFromARunThatWasRolledBack(t *testing.T) {
 		t.Parallel()
 		conflicting(t).wants(t, unrepeatable(settingStatus(http.StatusCreated)), "sent 503 interrupted, router is silenced", 1)
 	})
-	t.Run("after a duplicate succeeded", func(t *testing.T) {
-		t.Parallel()
-		route := conflicting(t)
-		elsewhere := newStubRoute(t, likeGin, idem.ExactlyOnce, nil)
-		elsewhere.store.Store = route.store.Store
-		route.store.afterRollback = func() { elsewhere.wants(t, settingStatus(http.StatusCreated), "router has status 201", 1) }
-		route.wants(t, unrepeatable(returning(errNoFunds)), `sent 503 interrupted, router is silenced, router has error "no funds"`, 1)
-	})
+}
+
+func TestDuplicatesOutcomeReplacesARolledBackRunUnlessTheRouterWouldMixThemUp(t *testing.T) {
+	t.Parallel()
+	const replayed, refused = "router has status 201", "sent 503 interrupted, router is silenced"
+	created := func(w http.ResponseWriter, _ *http.Request, _ *chain.Link) { w.WriteHeader(http.StatusCreated) }
+	withNote := func(_ http.ResponseWriter, _ *http.Request, link *chain.Link) {
+		link.End = chain.End{Errors: chain.Returned(errNoFunds), Notes: true, Status: http.StatusCreated}
+	}
+	succeeds, fails := settingStatus(http.StatusCreated), returning(errNoFunds)
+	for name, c := range map[string]struct {
+		router                stubRouter
+		rolledBack, duplicate restOfChain
+		want                  string
+	}{
+		"no errors":                {likeGin, unrepeatable(succeeds), succeeds, replayed},
+		"an error in the list":     {likeGin, unrepeatable(fails), succeeds, refused + `, router has error "no funds"`},
+		"a stored error":           {likeGin, unrepeatable(succeeds), withNote, refused},
+		"a chain that starts over": {likeGin, fails, succeeds, replayed},
+		"a returned error":         {likeEcho, unrepeatable(fails), created, "sent 201, router is silenced"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			route, elsewhere := newStubRoute(t, c.router, idem.ExactlyOnce, nil), newStubRoute(t, c.router, idem.ExactlyOnce, nil)
+			elsewhere.store.Store = route.store.Store
+			route.store.nextFailure = driver.ErrConflict
+			route.store.afterRollback = func() { elsewhere.send(keyedPost(t.Context()), c.duplicate) }
+			route.wants(t, c.rolledBack, c.want, 1)
+		})
+	}
 }
 
 func TestRedactedStatusReplacesTheRouters(t *testing.T) {

@@ -2,8 +2,10 @@ package idemhttp_test
 
 import (
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -198,4 +200,16 @@ func TestStoredStatusThatCannotBeSentIsUnreadable(t *testing.T) {
 	h := behind(t, inMemory(t), numbering(), idemhttp.WithRedact(func(res *idemhttp.Response) { res.Status = 2011 }))
 	sentTo("/pay").expect(t, h, "run 1")
 	sentTo("/pay").expect(t, h, "response_unreadable")
+}
+
+func TestPrincipalsReplayHasItsOwnKeyAndOneSpellingOfAListedHeader(t *testing.T) {
+	t.Parallel()
+	w := postTwice(t, func(w http.ResponseWriter, _ *http.Request) {
+		maps.Copy(w.Header(), http.Header{"ETag": {"v1"}, idemhttp.DefaultKeyHeader: {"other"}})
+		w.WriteHeader(http.StatusCreated)
+	}, idemhttp.WithPrincipal(func(*http.Request) (string, error) { return "ann", nil }))
+	want := http.Header{"Etag": {"v1"}, idemhttp.DefaultKeyHeader: {"k"}, idemhttp.DefaultReplayed: {"true"}}
+	if !maps.EqualFunc(w.Header(), want, slices.Equal) {
+		t.Errorf("got %v, want %v", w.Header(), want)
+	}
 }

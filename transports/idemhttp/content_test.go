@@ -206,3 +206,12 @@ func TestCustomFingerprintReceivesOnlyTheBodyAsItWasSent(t *testing.T) {
 		t.Errorf("got the bodies %q, want only %q", got, m.body)
 	}
 }
+
+func TestCompressedRequestMatchesARecordOfItsBytes(t *testing.T) {
+	t.Parallel()
+	op, h, m := inMemory(t), numbering(), gzipMessage(`{"cents":500}`+strings.Repeat(" ", 5000))
+	m.header.Set("Content-Type", "text/plain")
+	m.expect(t, behind(t, op, h, idemhttp.WithMaxBody(1000)), "run 1") // too small to decompress it
+	m.body = m.body[:4] + "time" + m.body[8:]                          // gzip's timestamp, which may differ in a retry
+	m.expect(t, behind(t, op, h), "run 1")
+}

@@ -78,3 +78,18 @@ func TestRenderersEmptyResponseIsSentAndQuestionedOnlyIfABufferCouldHaveMadeItUp
 		}
 	}
 }
+
+func TestRendererThatHandedBackAFailureIsNotQuestionedAboutAnEmptyResponse(t *testing.T) {
+	t.Parallel()
+	calls := 0
+	decline := idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return errDeclined })
+	sentTo("/pay").send(behind(t, inMemory(t), http.TimeoutHandler(decline, time.Hour, ""), idemhttp.WithLogger(quiet),
+		idemhttp.WithProblemWriter(func(http.ResponseWriter, *http.Request, idemhttp.Problem) {}),
+		idemhttp.WithFailureRenderer(func(w http.ResponseWriter, r *http.Request, err error) {
+			calls++
+			idemhttp.DefaultFailureRenderer(w, r, err)
+		})))
+	if calls != 1 {
+		t.Errorf("got %d calls, want 1", calls)
+	}
+}

@@ -1,12 +1,15 @@
 package idemhttp_test
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -99,6 +102,53 @@ func TestHandlerThatCannotStartOverIsNotRerunAfterAConflict(t *testing.T) {
 		})).ServeHTTP(c.w, c.r)
 		if *c.status != http.StatusServiceUnavailable || route.runs != 1 {
 			t.Errorf("%s: got %d after %d runs, want 503 after 1", name, *c.status, route.runs)
+		}
+	}
+}
+
+// breakableWriter is a sharedWriter whose connection can be broken.
+type breakableWriter struct{ *sharedWriter }
+
+func (breakableWriter) SetWriteDeadline(time.Time) error { return nil }
+
+func TestAbortSendsNothingIfNoRouterWouldTurnItIntoASuccess(t *testing.T) {
+	t.Parallel()
+	plain, breakable := httptest.NewRecorder(), breakableWriter{newSharedWriter()}
+	for _, w := range []http.ResponseWriter{plain, breakable} {
+		func() {
+			defer func() {
+				if got, _ := recover().(error); !errors.Is(got, http.ErrAbortHandler) {
+					t.Errorf("%T: got the panic %v, want the handler's", w, got)
+				}
+			}()
+			behind(t, inMemory(t), http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })).ServeHTTP(w, keyedPost(t.Context()))
+		}()
+	}
+	if plain.Code != http.StatusOK || len(breakable.statuses) > 0 {
+		t.Errorf("got the statuses %d and %v, want none to be written", plain.Code, breakable.statuses)
+	}
+}
+
+// chiRoute looks like the routing state that chi keeps in a request's context.
+type chiRoute string
+
+func (r chiRoute) RoutePattern() string { return string(r) }
+
+func TestNotFoundIsStoredOnlyIfChiFoundARoute(t *testing.T) {
+	t.Parallel()
+	type routeKey struct{}
+	for pattern, want := range map[chiRoute]int{"/pay": 1, "": 2} {
+		runs := 0
+		h := behind(t, inMemory(t), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			runs++
+			r.Context().Value(routeKey{})
+			w.WriteHeader(http.StatusNotFound)
+		}))
+		for range 2 {
+			h.ServeHTTP(httptest.NewRecorder(), keyedPost(context.WithValue(t.Context(), routeKey{}, pattern)))
+		}
+		if runs != want {
+			t.Errorf("with the pattern %q: got %d runs, want %d", pattern, runs, want)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/record"
+	"github.com/idem-go/idem/internal/format/owner"
 )
 
 // The conformance suite tests the rules through the drivers. These tests cover what it cannot
@@ -227,6 +228,32 @@ func TestReleasedRecordKeepsItsOwnerOnlyIfAskedOrIfItIsAHold(t *testing.T) {
 		res, _, err := record.Resolve(stored(driver.StateUncertain, ownedBy(owner)), notRun, at(end))
 		if err != nil || !res.Changed || res.Record.Owner != want {
 			t.Errorf("after resolving %q: got %q and %v, want %q", owner, res.Record.Owner, err, want)
+		}
+	}
+}
+
+func TestRequeuedDeadLetterWaitsWithItsInputUnderTheSameFence(t *testing.T) {
+	t.Parallel()
+	p := &driver.ResolveParams{Action: driver.ResolveNotRun, From: driver.StateCompleted, Fence: 7, Format: 1, Retention: time.Minute}
+	waiting, applied := record.Requeue(stored(driver.StateCompleted), p, []byte("input"), at(end))
+	state, until := waiting.StateAt(at(end))
+	if !applied || state != driver.StateReleased || until != record.Never || string(waiting.Input()) != "input" || waiting.Fence != 7 || waiting.Generation != 5 {
+		t.Errorf("got %t and %+v, which is %v until %d", applied, waiting, state, until)
+	}
+}
+
+func TestExpiredClaimShowsItsLifeOnlyOnceItsWindowEnded(t *testing.T) {
+	t.Parallel()
+	windowed := func(r *record.Record) { r.Owner = owner.WithWindow("web-1", time.Millisecond) }
+	for name, c := range map[string]struct {
+		record record.Record
+		want   time.Duration
+	}{
+		"after its window": {stored(driver.StateClaimed, windowed), 999 * time.Second},
+		"without a window": {stored(driver.StateClaimed), 0},
+	} {
+		if got, _ := c.record.Show(driver.Key{}, at(end+1000)); got.LifeLeft != c.want {
+			t.Errorf("%s: got %v, want %v", name, got.LifeLeft, c.want)
 		}
 	}
 }

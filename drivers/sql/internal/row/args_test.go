@@ -95,3 +95,12 @@ func TestReleasedRecordShowsOnlyAnOwnerThatItKept(t *testing.T) {
 		}
 	}
 }
+
+func TestCompletedRecordShowsItsOwnerWithoutAMark(t *testing.T) {
+	t.Parallel()
+	r := expiredRecord(t, nil)
+	r.Owner, r.marks = []byte("web-1"), MarksOf(&rules.Record{State: driver.StateCompleted, Owner: "web-1"})
+	if got, _ := r.Decoded(); got.Owner != "web-1" || r.marks != 0 {
+		t.Errorf("got the owner %q and the marks %d, want web-1 and none", got.Owner, r.marks)
+	}
+}

@@ -86,6 +86,9 @@ func TestPoolIsNoLargerThanThePgxPoolBehindIt(t *testing.T) {
 	withFakeServer(t, func(t *testing.T, s *fakeServer) {
 		t.Helper()
 		pool := s.newPool(20)
+		if got := pool.Size(); got != 20 {
+			t.Errorf("without pgx, got %d, want 20", got)
+		}
 		pool.pgxPool = &underlyingPgxPool{pool: reflect.ValueOf(&fakePgxPool{size: 4})}
 		if got := pool.Size(); got != 4 {
 			t.Errorf("got %d, want 4", got)
