@@ -3,8 +3,9 @@ package wait
 import (
 	"context"
 	"fmt"
-	"runtime/debug"
 	"time"
+
+	"github.com/idem-go/idem/internal/base/callstack"
 )
 
 // replyWaitAfterCancel is how long a request has to return once its context is done. From that
@@ -32,7 +33,7 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	go func() {
 		defer func() {
 			if cause := recover(); cause != nil {
-				replies <- Reply[T]{Err: &requestPanicError{cause: cause, stack: debug.Stack()}}
+				replies <- Reply[T]{Err: &requestPanicError{cause: cause, stack: callstack.WithoutArguments()}}
 			}
 		}()
 		GrowStack()
@@ -52,7 +53,7 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 // requestPanicError keeps the stack of a request's goroutine, which a second panic wouldn't show.
 type requestPanicError struct {
 	cause any
-	stack []byte
+	stack string
 }
 
 func (e *requestPanicError) Error() string { return fmt.Sprintf("%v\n\n%s", e.cause, e.stack) }

@@ -75,6 +75,23 @@ func TestPanicOfARequestReachesItsCallerWithItsStack(t *testing.T) {
 	_, _ = wait.Request(t.Context(), panicInHook)
 }
 
+//go:noinline
+func chargeCard(number int, hook func() (int, error)) (int, error) {
+	fee, err := hook()
+	return number + fee, err
+}
+
+func TestPanicOfARequestShowsNoArguments(t *testing.T) {
+	t.Parallel()
+
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, "chargeCard") || strings.Contains(got, "42424242") {
+			t.Errorf("got the panic %q, want a stack without arguments", got)
+		}
+	}()
+	_, _ = wait.Request(t.Context(), func() (int, error) { return chargeCard(0x42424242, panicInHook) })
+}
+
 func TestPanicOfAnAbandonedRequestDoesNotEndTheProcess(t *testing.T) {
 	t.Parallel()
 
