@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -50,11 +51,13 @@ type filtering struct {
 
 func TestCountOfUnknownOutcomesIsExactIfTheServerCanSearchForThem(t *testing.T) {
 	t.Parallel()
-	op, d := payments(t)
-	lose(t, op, "pay-1")
-	pay(t, op, "pay-2", nil)
-	s := open(t, filtering{longerThanAScan{d}, traits.Hold(traits.Traits{IndexesUnknown: true})})
-	s.get("").want(t, map[string]bool{">2 unknown<": true, ">at least 1 succeeded<": true})
+	synctest.Test(t, func(t *testing.T) {
+		op, d := payments(t)
+		lose(t, op, "pay-1")
+		pay(t, op, "pay-2", nil)
+		s := openInProcess(t, filtering{longerThanAScan{d}, traits.Hold(traits.Traits{IndexesUnknown: true})})
+		s.get("").want(t, map[string]bool{">2 unknown<": true, ">at least 1 succeeded<": true})
+	})
 }
 
 func TestOverviewShowsOnlyTheFirstRunningCalls(t *testing.T) {

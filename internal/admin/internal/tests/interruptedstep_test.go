@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -56,20 +57,22 @@ func TestSagaCanBeRecordedAsNotRunOnADriverThatCannotList(t *testing.T) {
 
 func TestPageOffersToSettleAStepOnlyUntilItsCallEnds(t *testing.T) {
 	t.Parallel()
-	d, _ := allstores.SQL(t, testenv.SQLite)
-	stallAtSecondStep(t, d)
-	isOffered := func() bool {
-		return strings.Contains(consolePageOf(t, d.(*idemsql.Store), "k"), "What happened to the step?")
-	}
-	if !isOffered() {
-		t.Error("the page doesn't offer to settle the step")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := allstores.SQL(t, testenv.SQLite)
+		stallAtSecondStep(t, d)
+		isOffered := func() bool {
+			return strings.Contains(consolePageOf(t, d.(*idemsql.Store), "k"), "What happened to the step?")
+		}
+		if !isOffered() {
+			t.Error("the page doesn't offer to settle the step")
+		}
 
-	s := admin.New(d, ignore)
-	testenv.Must(t, s.Resolve(t.Context(), show(t, s, "k"), found(t, "7"), why))
-	if isOffered() {
-		t.Error("the page offers to settle a step of a call that ended")
-	}
+		s := admin.New(d, ignore)
+		testenv.Must(t, s.Resolve(t.Context(), show(t, s, "k"), found(t, "7"), why))
+		if isOffered() {
+			t.Error("the page offers to settle a step of a call that ended")
+		}
+	})
 }
 
 func TestKeysOfAStepsMapMustBeExact(t *testing.T) {
