@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/wait"
 )
 
 // Redis has no schema to show whether a store ever held first-format records, which the earliest
@@ -39,10 +40,8 @@ type firstFormatDetector struct {
 // call. The scan never finishes if the Redis user lacks the SCAN permission.
 func (d *firstFormatDetector) MayHaveRecords(ctx context.Context) bool {
 	if d.result.Load() == nil && d.mu.TryLock() {
-		done := make(chan struct{})
-		// Search in a goroutine, because some clients ignore the context while a request hangs.
-		go func() {
-			defer close(done)
+		// Some clients ignore the context while a request hangs. After an error, a later call searches again.
+		_, _ = wait.Request(ctx, func() (string, error) {
 			defer d.mu.Unlock()
 
 			answer, err := d.search(ctx)
@@ -52,11 +51,8 @@ func (d *firstFormatDetector) MayHaveRecords(ctx context.Context) bool {
 			if answer != "" {
 				d.result.Store(&answer)
 			}
-		}()
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
+			return answer, err
+		})
 	}
 
 	answer := d.result.Load()

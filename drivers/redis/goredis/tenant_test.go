@@ -80,22 +80,52 @@ func TestTenantsOfAHookShareNeitherPipelinesNorAnswers(t *testing.T) {
 	}
 }
 
-// requiresTenant is a hook that panics if a script's context has no tenant.
-type requiresTenant struct{ byTenant }
+// panickingHook is a hook that panics for the commands that its function selects.
+type panickingHook struct {
+	byTenant
 
-func (h requiresTenant) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	panics func(context.Context, redis.Cmder) bool
+}
+
+func (h panickingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return h.byTenant.ProcessHook(func(ctx context.Context, command redis.Cmder) error {
-		if name := command.Name(); (name == "eval" || name == "evalsha") && ctx.Value(tenantKey{}) == nil {
-			panic("the context has no tenant")
+		if h.panics(ctx, command) {
+			panic("a mistake in the hook")
 		}
 		return next(ctx, command)
 	})
 }
 
+func TestCallRunsOnceWhicheverCommandAHookPanicsFor(t *testing.T) {
+	t.Parallel()
+	for faulty, reached := int64(1), true; reached; faulty++ {
+		var commands atomic.Int64
+		client := dial(t, standalone(t))
+		op := stores.Operation(t, "payments", open(t, client), idem.AtMostOnce, idem.WithWait(time.Minute))
+		testenv.Must(t, client.Ping(t.Context()).Err())
+		client.AddHook(panickingHook{panics: func(context.Context, redis.Cmder) bool { return commands.Add(1) == faulty }})
+
+		runs := 0
+		var err error
+		for try := range 2 {
+			err = idem.Do(t.Context(), "order-7", func(context.Context) error { runs++; return nil }, idem.On(op))
+			testenv.Must(t, op.Drain(t.Context()))
+			if try == 0 {
+				reached = commands.Swap(faulty) >= faulty // the retry meets no panic
+			}
+		}
+		if err != nil || runs != 1 {
+			t.Fatalf("command %d: the retry got %v after %d runs, want one run", faulty, err, runs)
+		}
+	}
+}
+
 func TestNewJobWaitsForResumeIfAHookPanicsWithoutItsTenant(t *testing.T) {
 	t.Parallel()
 	client := dial(t, standalone(t))
-	client.AddHook(requiresTenant{})
+	client.AddHook(panickingHook{panics: func(ctx context.Context, command redis.Cmder) bool {
+		return strings.HasPrefix(command.Name(), "eval") && ctx.Value(tenantKey{}) == nil
+	}})
 	op := stores.Operation(t, "events", open(t, client), idem.AtLeastOnce)
 	var runs []any
 	announce, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) error {

@@ -23,8 +23,7 @@ type Reply[T any] struct {
 // Request abandons it and returns ctx's error. The request then continues, and may still take
 // effect.
 //
-// If send panics, so does Request, where its caller can recover. The panic of an abandoned request is
-// dropped, like its results.
+// If send panics in Request's own goroutine, where the program can't recover, that's the request's error.
 func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	if ctx.Done() == nil {
 		return send()
@@ -33,7 +32,7 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	go func() {
 		defer func() {
 			if cause := recover(); cause != nil {
-				replies <- Reply[T]{Err: &requestPanicError{cause: cause, stack: callstack.WithoutArguments()}}
+				replies <- Reply[T]{Err: fmt.Errorf("the store's client panicked: %v\n%s", cause, callstack.WithoutArguments())}
 			}
 		}()
 		GrowStack()
@@ -44,19 +43,8 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	if !ok {
 		r.Err = ctx.Err()
 	}
-	if panicked, ok := r.Err.(*requestPanicError); ok { //nolint:errorlint // it's never wrapped
-		panic(panicked)
-	}
 	return r.Result, r.Err
 }
-
-// requestPanicError keeps the stack of a request's goroutine, which a second panic wouldn't show.
-type requestPanicError struct {
-	cause any
-	stack string
-}
-
-func (e *requestPanicError) Error() string { return fmt.Sprintf("%v\n\n%s", e.cause, e.stack) }
 
 // Receive waits for a value from c. It gives up and returns false 25 ms after ctx is done.
 func Receive[T any](ctx context.Context, c <-chan T) (value T, ok bool) {

@@ -64,32 +64,20 @@ func TestRequestThatIgnoresItsContextIsAbandoned(t *testing.T) {
 
 func panicInHook() (int, error) { panic("the context has no tenant") }
 
-func TestPanicOfARequestReachesItsCallerWithItsStack(t *testing.T) {
-	t.Parallel()
-
-	defer func() {
-		if got := fmt.Sprint(recover()); !strings.HasPrefix(got, "the context has no tenant") || !strings.Contains(got, "panicInHook") {
-			t.Errorf("got the panic %q, want the hook's text and stack", got)
-		}
-	}()
-	_, _ = wait.Request(t.Context(), panicInHook)
-}
-
 //go:noinline
 func chargeCard(number int, hook func() (int, error)) (int, error) {
 	fee, err := hook()
 	return number + fee, err
 }
 
-func TestPanicOfARequestShowsNoArguments(t *testing.T) {
+func TestPanicOfARequestIsAnErrorWithItsStackButNoArguments(t *testing.T) {
 	t.Parallel()
 
-	defer func() {
-		if got := fmt.Sprint(recover()); !strings.Contains(got, "chargeCard") || strings.Contains(got, "42424242") {
-			t.Errorf("got the panic %q, want a stack without arguments", got)
-		}
-	}()
-	_, _ = wait.Request(t.Context(), func() (int, error) { return chargeCard(0x42424242, panicInHook) })
+	_, err := wait.Request(t.Context(), func() (int, error) { return chargeCard(0x42424242, panicInHook) })
+	got := fmt.Sprint(err)
+	if !strings.Contains(got, "panicked: the context has no tenant") || !strings.Contains(got, "chargeCard") || strings.Contains(got, "42424242") {
+		t.Errorf("got %q, want the hook's text, and a stack without arguments", got)
+	}
 }
 
 func TestPanicOfAnAbandonedRequestDoesNotEndTheProcess(t *testing.T) {
