@@ -40,7 +40,8 @@ func TestKeyHeaderSettingDecidesWhichOfTwoKeysCounts(t *testing.T) {
 func TestFileIsRefusedWithAdviceIfItHasARemovedSettingOrAmbiguousBytes(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string]string{
-		"strict: true": "[1:1] the strict setting no longer exists",
+		"strict: true":                     "[1:1] the strict setting no longer exists",
+		"routes: [{match: POST /caf\xe9}]": `write "POST /caf\ufffd" to keep`,
 		"routes: [{match: POST /a, scope: &a\xff x}, {match: POST /b, scope: *a\ufffd}]": "isn't valid UTF-8; remove the invalid characters",
 	} {
 		_, err := gateway.Parse([]byte(file))
