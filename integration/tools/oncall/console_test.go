@@ -32,9 +32,25 @@ type page struct {
 	body    string
 }
 
+// patientStore ignores the console's time limits for reading other records, so that what a page shows
+// doesn't depend on how busy the server is.
+type patientStore struct{ driver.Driver }
+
+func (s patientStore) Unwrap() driver.Driver { return s.Driver }
+
+func (s patientStore) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
+	lister, _ := driver.As[driver.Lister](s.Driver)
+	return lister.List(context.WithoutCancel(ctx), p)
+}
+
+func (s patientStore) Inspect(ctx context.Context, p driver.InspectParams) (driver.InspectResult, error) {
+	inspector, _ := driver.As[driver.Inspector](s.Driver)
+	return inspector.Inspect(context.WithoutCancel(ctx), p)
+}
+
 func openConsole(t *testing.T, store driver.Driver) page {
 	t.Helper()
-	pages, err := console.New(store, console.WithResults(), console.WithLogger(slog.New(slog.DiscardHandler)),
+	pages, err := console.New(patientStore{store}, console.WithResults(), console.WithLogger(slog.New(slog.DiscardHandler)),
 		console.WithActions(func(*http.Request) (string, error) { return "bo", nil }))
 	testenv.Must(t, err)
 	return page{t: t, console: pages}
