@@ -106,9 +106,10 @@ func TestCallRunsOnceWhicheverCommandAHookPanicsFor(t *testing.T) {
 		client.AddHook(panickingHook{panics: func(context.Context, redis.Cmder) bool { return commands.Add(1) == faulty }})
 
 		runs := 0
-		var err error
+		pay, err := idem.Wrap(op, "pay", idem.KeyOf(strings.Clone), func(context.Context, string) (int, error) { runs++; return runs, nil })
+		testenv.Must(t, err)
 		for try := range 2 {
-			err = idem.Do(t.Context(), "order-7", func(context.Context) error { runs++; return nil }, idem.On(op))
+			_, err = pay(t.Context(), "order-7")
 			testenv.Must(t, op.Drain(t.Context()))
 			if try == 0 {
 				reached = commands.Swap(faulty) >= faulty // the retry meets no panic
