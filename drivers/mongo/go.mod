@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270105191233-d14275d4278d
+require github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 
