@@ -33,6 +33,7 @@ const conformancePoolSize = 6
 type opener func(tb testing.TB, dsn, table string) driver.Driver
 
 func TestConformanceWithOtelpgx(t *testing.T) { //nolint:paralleltest // the suite looks for leaked goroutines
+	testenv.SkipUnlessAll(t, "it repeats TestConformanceWithOtelsqlOnPostgres")
 	conformSQL(t, production.Postgres(t), func(tb testing.TB, dsn, table string) driver.Driver {
 		tb.Helper()
 		pool := production.PgxPool(tb, dsn+"&pool_max_conns="+strconv.Itoa(conformancePoolSize))
@@ -49,11 +50,13 @@ func TestConformanceWithOtelsqlOnPostgres(t *testing.T) { //nolint:paralleltest 
 }
 
 func TestConformanceWithOtelsqlOnMariaDB(t *testing.T) { //nolint:paralleltest // see TestConformanceWithOtelpgx
+	testenv.SkipUnlessAll(t, "it repeats TestConformanceWithOtelsqlOnPostgres")
 	d := production.MariaDB(t)
 	conformSQL(t, d, withOtelsql(d))
 }
 
 func TestConformanceWithRedisotel(t *testing.T) { //nolint:paralleltest // see TestConformanceWithOtelpgx
+	testenv.SkipUnlessAll(t, "it repeats TestConformanceWithOtelsqlOnPostgres")
 	h, _ := harness(testenv.Backend(t, testenv.Redis), func(testing.TB) string { return testenv.UniqueName() + ":" },
 		func(tb testing.TB, dsn, prefix string) driver.Driver {
 			tb.Helper()

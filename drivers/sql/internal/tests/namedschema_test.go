@@ -56,7 +56,7 @@ func (b *testStore) claimWhileRunning(running *testStore, id string) (decision d
 
 func TestConformanceOnATableInASchema(t *testing.T) {
 	t.Parallel()
-	testenv.SkipUnlessMore(t, "the suite on PostgreSQL for a second time")
+	testenv.SkipUnlessAll(t, "it repeats TestConformanceOnServers")
 	testenv.Backend(t, testenv.Postgres)
 	conformance.Run(t, withBatchingPeers(t, withoutPath.harness()))
 }
