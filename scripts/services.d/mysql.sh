@@ -52,6 +52,8 @@ mysql_init() { # DIR
 mysql_start() { # DIR PORT
   local options
   mapfile -t options < <(mysql_family_options "$1" "$2")
+  # Tests read only the locks in performance_schema, so its other instruments would only cost time.
+  options+=(--performance-schema-instrument={memory,stage,statement,wait}/%=OFF)
   start_process "$1" "${mysql_server[@]}" --mysqlx=OFF --secure-file-priv=NULL "${options[@]}"
 }
 
