@@ -3,6 +3,7 @@ package outages_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"fmt"
 	"net"
 	"net/url"
@@ -86,9 +87,9 @@ func (s *site) lockWaits(t *testing.T) int {
 	return waits
 }
 
-func openAdmin(t *testing.T, driver, dsn string) *sql.DB {
+func openAdmin(t *testing.T, driverName, dsn string) *sql.DB {
 	t.Helper()
-	db, err := sql.Open(driver, dsn)
+	db, err := sql.Open(driverName, dsn)
 	testenv.Must(t, err)
 	db.SetMaxIdleConns(0)
 	t.Cleanup(func() { _ = db.Close() })
@@ -119,6 +120,9 @@ func newPostgresSite(t *testing.T, o siteOptions) *site {
 
 	s := &site{name: testenv.UniqueName(), postgres: true, admin: openAdmin(t, "postgres", dsn), host: u.Host, database: u.Path[1:]}
 	s.adminDSN = dsn
+	// Each connection costs the server a process, so statements that follow each other share one.
+	s.admin.SetMaxIdleConns(1)
+	s.admin.SetConnMaxIdleTime(time.Second)
 	s.user = url.UserPassword(s.name+"_login", "secret")
 	s.exec(t, "CREATE ROLE SITE", "CREATE SCHEMA SITE AUTHORIZATION SITE", "CREATE TABLE SITE.orders (id int)", "GRANT ALL ON SITE.orders TO SITE")
 	s.createLogin(t)
@@ -222,8 +226,9 @@ func (s *site) hold(t *testing.T, db *sql.DB, statements ...string) (release fun
 		_, err := conn.ExecContext(t.Context(), s.expand(statement))
 		testenv.Must(t, err)
 	}
-	t.Cleanup(func() { _ = conn.Close() })
-	return func() { _ = conn.Close() } // db keeps no idle connections, so the session ends
+	endSession := func() { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }
+	t.Cleanup(endSession)
+	return endSession
 }
 
 func fillPooler(t *testing.T, p *program) (end func()) {
