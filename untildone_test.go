@@ -401,3 +401,21 @@ func TestStepAndStepKeyOutsideARunNameTheIdiomForUnitTests(t *testing.T) {
 	attempt, _ := idem.FromContext(t.Context())
 	attempt.StepKey("charge")
 }
+
+// Nothing was stored, so Resume would never continue it.
+func TestNestedCallThatADeclineCanceledBeforeItBeganIsNotPending(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		op := newPayments(t, stores.Memory(t), "payments")
+		pay := wrapUntilDone(t, op)
+		testenv.Must(t, idem.Do(t.Context(), "cart-7", func(ctx context.Context) error {
+			ctx, cancel := context.WithCancelCause(ctx)
+			cancel(errNoFunds)
+			if _, err := pay(ctx, "order-7"); !errors.Is(err, idem.ErrStore) || errors.Is(err, idem.ErrPending) {
+				t.Errorf("got %v, want ErrStore", err)
+			}
+			return nil
+		}, idem.On(op)))
+		wantState(t, op, 0)
+	})
+}

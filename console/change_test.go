@@ -159,3 +159,17 @@ func TestIncompleteFormIsShownAgainWithItsContent(t *testing.T) {
 		}
 	}
 }
+
+func TestFormIsJudgedByTheRecordThatItWasMadeForWhateverItsAddressSays(t *testing.T) {
+	t.Parallel()
+	op, d := payments(t)
+	lose(t, op, "lost")
+	s := openInProcess(t, d, console.WithActions(ann))
+	outdated := s.get(lostRecord)
+	testenv.Must(t, op.Resolve(t.Context(), "lost", idem.Succeeded("receipt of a colleague")))
+
+	current := strings.Replace(s.get(lostRecord).address(), "record", "change", 1)
+	if p := s.post(current, outdated.form("action", "not-run", "why", "x", "edit", "yes")); p.status != http.StatusConflict {
+		t.Errorf("got status %d, want 409 because the record has changed\n%s", p.status, p.body)
+	}
+}

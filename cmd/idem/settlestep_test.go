@@ -64,6 +64,7 @@ func TestCommandFindsAndSettlesTheStepAtWhichASagaStopped(t *testing.T) {
 	const paid = `{"ID":"tr_7","Cents":500}`
 	wantChange(t, address, exitNotChanged, `["pay"]`, "resolve", stoppedKey, "--step", "Pay", "--succeeded", paid)
 	wantChange(t, address, exitFailed, "empty result", "resolve", stoppedKey, "--step", "pay", "--succeeded", "null")
+	wantChange(t, address, exitFailed, "enter true", "resolve", stoppedKey, "--step", "pay", "--succeeded", "{}")
 	wantChange(t, address, exitFailed, "without --step", "resolve", stoppedKey, "--step", "pay", "--not-run")
 	wantChange(t, address, exitFailed, `a recent result is {"ID":"tr_6"`, "resolve", stoppedKey, "--step", "pay", "--succeeded", `"tr_7"`)
 	wantChange(t, address, exitDone, "Step recorded", "resolve", stoppedKey, "--step", "pay", "--succeeded", paid)

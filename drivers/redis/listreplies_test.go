@@ -233,3 +233,24 @@ func TestListScansOnlyForTheKeysThatItsPageLacks(t *testing.T) {
 		t.Errorf("got %v after scanning %q keys, want 100 and then 25", err, counts)
 	}
 }
+
+func TestSearchForFailedJobsReadsNoOtherRecords(t *testing.T) {
+	t.Parallel()
+	var pattern string
+	client := &scriptedClient{replies: safeMaster()}
+	client.replies["SCAN"] = scanReply()
+	client.intercept = func(command idemredis.Command) *idemredis.Reply {
+		if command[0] == "SCAN" {
+			pattern = command[3]
+		}
+		return nil
+	}
+	b := client.newStore(t)
+	testenv.Must(t, testenv.ErrorOf(b.List(t.Context(), driver.ListParams{Limit: 10, FailedJobs: true})))
+
+	for scope, want := range map[string]bool{"emails": false, "emails" + identity.JobScopePart: true} {
+		if got, _ := path.Match(pattern, b.physical(driver.Key{Scope: scope, ID: "receipt"})); got != want {
+			t.Errorf("the pattern %q matches the scope %q: got %t, want %t", pattern, scope, got, want)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -444,5 +445,80 @@ func TestListedJobSkipsTheBatchOfNewClaims(t *testing.T) {
 		s.listJobs(1, waitingJob)
 		wantExactly(t, testenv.ErrorOf(s.Claim(t.Context(), jobClaim("0"))))
 		s.wantRequests("no batch claim", stagedOnlyIf(batches, "batch takeover"), stagedOnlyIf(!batches, "take over"))
+	})
+}
+
+func TestStoreRemembersNoJobThatATenantListed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newJobStore(t, nil, nil, nil)
+		s.routeByTenant()
+		s.listJobs(1, waitingJob)
+		if got := len(s.dispatcher.listed.records); got != 0 {
+			t.Errorf("got %d records, want none", got)
+		}
+	})
+}
+
+func retryOfWaitingJob(id string) driver.ResolveParams {
+	p := stagedResolution(driver.ResolveNotRun)
+	p.Key.ID, p.From = id, driver.StateReleased
+	return p
+}
+
+func TestBatchingEndsAfterACrowdOfRetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		slow := []stagedReply{stagedAfter(time.Millisecond, stagedWrite)}
+		s := newJobStore(t, nil, waitingJob, staging{
+			"read": {stagedAfter(time.Millisecond, stagedRow(waitingJob))}, "rewrite": slow, "batch read": slow, "batch rewrite": slow,
+		})
+		var crowd sync.WaitGroup
+		for i := range 4 * minCallersToBatch {
+			crowd.Go(func() { wantExactly(t, testenv.ErrorOf(s.Resolve(t.Context(), retryOfWaitingJob(strconv.Itoa(i))))) })
+		}
+		crowd.Wait()
+		s.wantRequests("batch read", "batch rewrite")
+		s.settle()
+
+		before := len(s.requests())
+		wantExactly(t, testenv.ErrorOf(s.requeue(t.Context(), retryOfWaitingJob("order"), jobInput)))
+		if sent := s.statementsSince(before); !slices.Equal(sent, []string{"read", "rewrite"}) {
+			t.Errorf("got %q, want a lone caller to send its own statements", sent)
+		}
+	})
+}
+
+// The batch still owns the request, and may be writing to it.
+func TestRetryThatLeavesItsBatchEarlyIgnoresWhatTheBatchRead(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newJobStore(t, nil, nil, nil)
+		run := func(_ context.Context, _ sqlconn.Statements, members []*dialect.BatchRequest) error {
+			members[0].Existing = scanned(t, waitingJob)
+			time.Sleep(2 * time.Second)
+			return nil
+		}
+		s.db.dialect.Batches = func(*dialect.Dialect, string) dialect.Batches { return dialect.Batches{Reads: run, Rewrites: run} }
+		s.dispatcher.batcher = newBatcher(&s.db, new(batch.Probe))
+
+		p := retryOfWaitingJob("order")
+		_, leave, err := s.dispatcher.retryInBatch(withinASecond(t), &p)
+		leave()
+		wantExactly(t, err, context.DeadlineExceeded)
+	})
+}
+
+func TestStatementForManyJobsIsBuiltOnceForTheStoresOwnTable(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStagedStore(t, MySQL, nil)
+		s.insertJobsWith(func(string, []*dialect.BatchRequest) error { return nil })
+		build := s.db.dialect.Batches
+		s.db.dialect.Batches = func(d *dialect.Dialect, table string) dialect.Batches {
+			t.Errorf("the statements for %s were built again", table)
+			return build(d, table)
+		}
+		wantExactly(t, testenv.ErrorOf(s.scheduleTogether(s.joined(), jobClaim("receipt"))))
 	})
 }

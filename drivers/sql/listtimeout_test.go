@@ -54,3 +54,12 @@ func TestServerSearchesForFailedJobsInTheWholeTableUnlessAScopeNarrowsIt(t *test
 		}
 	}
 }
+
+func TestWindowThatExceedsTheStatementTimeoutIsNotReadAgain(t *testing.T) {
+	t.Parallel()
+	server := newStubServer(t, PostgreSQL, stubReplies{stmt.ListByID: {err: stateError(queryCanceled)}})
+	_, err := server.store.List(t.Context(), driver.ListParams{Limit: 2, ID: "order", Scope: "payments"})
+	if sent := len(server.requests(stmt.ListByID)); !errors.Is(err, stateError(queryCanceled)) || sent != 1 {
+		t.Errorf("got %v after %d queries, want the timeout after one", err, sent)
+	}
+}

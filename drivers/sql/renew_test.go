@@ -15,8 +15,10 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/drivers/sql/internal/dialect"
+	"github.com/idem-go/idem/drivers/sql/internal/row"
 	"github.com/idem-go/idem/drivers/sql/internal/sqlconn"
 	"github.com/idem-go/idem/internal/driverkit/batch"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -237,4 +239,39 @@ func TestSlowRenewalOfALostLeaseFailsAndJoinsMoreBatchesOnlyInAFlood(t *testing.
 			t.Errorf("got %d batches", got)
 		}
 	})
+}
+
+// The batch still owns the request, and may yet roll back what it wrote there.
+func TestRenewalThatLeavesItsSecondBatchEarlyDoesNotCountAsRenewed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newFloodedStore(t, MySQL, 10*time.Second, 10*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if s.dispatcher.batcher.renewUrgently(ctx, renewalRequest()) {
+			t.Error("got a renewed lease before the batch ended")
+		}
+		s.wantRequests("batch")
+	})
+}
+
+func TestRenewalJoinsNoSecondBatchOnceCallsMayUseDifferentTables(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newFloodedStore(t, MySQL, 10*time.Second, 0)
+		routing := traits.NewTenantRouting("", "idemsql", s.db.log)
+		routing.Observe(t.Context()).Value("tenant")
+		b := *s.dispatcher.batcher
+		b.db = &database{dialect: s.db.dialect, secondPool: s.db.secondPool, tenantRouting: routing}
+
+		began := time.Now()
+		if renewed := b.renewUrgently(t.Context(), renewalRequest()); renewed || time.Since(began) > 0 {
+			t.Errorf("got %t after %v, want false without a wait for a connection", renewed, time.Since(began))
+		}
+	})
+}
+
+func renewalRequest() *dialect.BatchRequest {
+	p := stagedRenewal("order")
+	return &dialect.BatchRequest{Kind: batch.Renewal, Key: p.Key, Args: row.OwnerArgs(p.Key, p.Token), ReplyTimeout: time.Minute}
 }

@@ -133,3 +133,14 @@ func TestBatchIsRefusedIfItsStoreCannotJoinTheTransaction(t *testing.T) {
 	enqueue := table.newBatch(t, operationOn(t, table.database, idem.AtLeastOnce))
 	testenv.WantMessage(t, enqueue(table.begin(t.Context()), []string{"ann", "bob"}), "cannot join the current transaction")
 }
+
+func TestBatchOfOneJobCostsOneStatementEvenIfItIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		table := newJobTable(t)
+		enqueue := table.newBatch(t, operationOn(t, table, idem.AtLeastOnce))
+		testenv.Must(t, enqueue(table.begin(t.Context()), []string{"ann=5"}))
+		wantMatch(t, enqueue(table.begin(t.Context()), []string{"ann=9"}), idem.ErrMismatch)
+		wantEqual(t, "statements", len(table.statements), 2)
+	})
+}

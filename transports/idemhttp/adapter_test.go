@@ -158,6 +158,16 @@ func TestSilentRendererKeepsAnErrorStatusOfTheRouterButNoSuccess(t *testing.T) {
 	}
 }
 
+func TestSilentRendererLeavesNoSuccessAfterAReportedError(t *testing.T) {
+	t.Parallel()
+	silent := idemhttp.WithFailureRenderer(func(http.ResponseWriter, *http.Request, error) {})
+	newStubRoute(t, likeGin, idem.AtLeastOnce, nil, silent).wants(t, func(w http.ResponseWriter, r *http.Request, link *chain.Link) {
+		link.End.Status = http.StatusOK
+		idemhttp.ReportError(w, r, errDeclined)
+		idemhttp.HandlerFunc(func(http.ResponseWriter, *http.Request) error { return errDeclined }).ServeHTTP(behindAWrapper{w}, r)
+	}, "sent 500 failed, router is silenced", 1)
+}
+
 func TestSuccessThatAnErrorRollsBackIsReplacedOnce(t *testing.T) {
 	t.Parallel()
 	newStubRoute(t, likeEcho, idem.ExactlyOnce, nil).wants(t, func(w http.ResponseWriter, _ *http.Request, link *chain.Link) {

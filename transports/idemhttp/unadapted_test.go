@@ -152,3 +152,29 @@ func TestNotFoundIsStoredOnlyIfChiFoundARoute(t *testing.T) {
 		}
 	}
 }
+
+// countedChiRoute counts how often it's read.
+type countedChiRoute struct{ reads int }
+
+func (r *countedChiRoute) RoutePattern() string {
+	r.reads++
+	return "/pay"
+}
+
+// chi reuses its state for another request, while a goroutine may still hold this one's context.
+func TestOnlyTheFirstLookupReadsChisState(t *testing.T) {
+	t.Parallel()
+	type routeKey struct{}
+	route := new(countedChiRoute)
+	var lookUp func(key any) any
+	behind(t, inMemory(t), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		lookUp = r.Context().Value
+		lookUp(routeKey{})
+		w.WriteHeader(http.StatusCreated)
+	})).ServeHTTP(httptest.NewRecorder(), keyedPost(context.WithValue(t.Context(), routeKey{}, route)))
+
+	before := route.reads
+	if lookUp(routeKey{}) == nil || route.reads != before {
+		t.Errorf("got %d reads after the request ended, want the state to be returned unread", route.reads-before)
+	}
+}

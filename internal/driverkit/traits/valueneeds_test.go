@@ -65,3 +65,24 @@ func TestJobNeedsOnlyTheValuesThatAHookFoundInSomeSuccessfulRequest(t *testing.T
 	want("after a panic", true, true, true)
 	log.WantLines(t, 1, "they wait for Resume", "idemsql.WithPassiveHooks")
 }
+
+// fallbackContext has a value for every key that its parent lacks.
+type fallbackContext struct {
+	context.Context //nolint:containedctx // it's a context itself
+}
+
+func (c fallbackContext) Value(key any) any {
+	if value := c.Context.Value(key); value != nil {
+		return value
+	}
+	return "default"
+}
+
+func TestHookMayLookUpANilKey(t *testing.T) {
+	t.Parallel()
+	routing, _ := hookedRouting(t)
+	borrow(fallbackContext{t.Context()}, routing, any(nil))
+	if !routing.MayPanicOn(t.Context()) {
+		t.Error("a job may start without the value that the hook found")
+	}
+}

@@ -44,6 +44,11 @@ func TestInterfacesInAnOperatorsResultTakeTheirValuesFromTheTypedCopy(t *testing
 			cents any //nolint:unused // it only has the name that the operator entered
 			Cents any
 		}
+		overriding struct {
+			*line
+
+			Total any `json:"amount"`
+		}
 	)
 
 	for name, row := range map[string]struct{ entered, typed, want any }{
@@ -53,6 +58,7 @@ func TestInterfacesInAnOperatorsResultTakeTheirValuesFromTheTypedCopy(t *testing
 		"both kinds of name": {members{"Net": cents}, nil, swapped{Total: cents}},
 		"similar names":      {members{"Fee": cents}, nil, similar{Net: cents}},
 		"unexported name":    {members{"cents": cents}, nil, shadowed{Cents: cents}},
+		"nil embedded field": {members{"amount": cents}, nil, overriding{Total: cents}},
 		"list":               {[]any{cents, "a"}, nil, []any{cents, "a"}},
 		"map":                {members{"7": members{"amount": cents, "Count": 2}}, nil, map[int]line{7: {Cents: cents, Count: 2}}},
 		"methods":            {members{"Length": cents}, nil, delay{time.Second}},

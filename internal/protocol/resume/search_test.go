@@ -269,3 +269,30 @@ func TestStoreThatRefusesEveryUpdateIsAskedLessOften(t *testing.T) {
 		}
 	})
 }
+
+func TestSearchDoesNotPauseForKeysThatItSkips(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, began := newBacklog(), time.Now()
+		b.add("s", "newer", 3*pageSize, time.Hour, time.Millisecond)
+		f := Function{Scope: "s", Lease: lease, Incompatible: func(context.Context, *driver.UnfinishedKey, error) {}}
+		testenv.Must(t, Once(t.Context(), b, []Function{f}, func(error) {}))
+		if took := time.Since(began); took != 0 || b.read < 3*pageSize {
+			t.Errorf("reading %d keys took %v, want all of them at once", b.read, took)
+		}
+	})
+}
+
+func TestOldestKeyKeepsItsTurnWhileCallsOutlastALease(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const call = lease + 10*time.Second
+		b := newBacklog()
+		b.add("s", "slow", maxRunningJobs, time.Hour, time.Millisecond)
+		b.add("s", "waiting", 2, time.Minute, time.Millisecond)
+		b.resume(t, 2*lease, call, "s")
+		if waited := b.ran["waiting 0"].Sub(b.ran["slow 0"]); waited != call {
+			t.Errorf("the key waited %v, want it to start when the first call returned, after %v", waited, call)
+		}
+	})
+}

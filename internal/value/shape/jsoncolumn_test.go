@@ -67,7 +67,10 @@ type (
 		JSON  []byte
 		isSet bool
 	}
-	withoutBytes []int
+	withoutBytes    []int
+	withOmittedData struct {
+		Data []byte `json:"-"`
+	}
 )
 
 func (w withoutMarshaler) Value() (driver.Value, error) { return []byte(w), nil }
@@ -82,6 +85,15 @@ func (w withHiddenFlag) Value() (driver.Value, error)   { return w.isSet, nil }
 func (w withHiddenFlag) MarshalJSON() ([]byte, error)   { return w.JSON, nil }
 func (w withoutBytes) Value() (driver.Value, error)     { return len(w), nil }
 func (w withoutBytes) MarshalJSON() ([]byte, error)     { return json.Marshal([]int(w)) }
+func (w withOmittedData) Value() (driver.Value, error)  { return w.Data, nil }
+
+// nullBool has a JSON column's methods but only flags, so its own Equal decides.
+type nullBool struct{ Bool, Valid bool }
+
+func (n nullBool) Value() (driver.Value, error) { return n.Valid && n.Bool, nil }
+func (n nullBool) MarshalJSON() ([]byte, error) { return json.Marshal(n.Valid && n.Bool) }
+func (n nullBool) MarshalText() ([]byte, error) { return n.MarshalJSON() }
+func (n nullBool) Equal(other nullBool) bool    { return n == other || !n.Valid && !other.Valid }
 
 func TestOnlyAJSONColumnMayChangeItsSpellingWithoutALoss(t *testing.T) {
 	t.Parallel()
@@ -96,6 +108,7 @@ func TestOnlyAJSONColumnMayChangeItsSpellingWithoutALoss(t *testing.T) {
 		"spaces beside equal data":    {Column[[]byte]{loose, []byte("a")}, Column[[]byte]{compact, []byte("a")}, false},
 		"a copy of the JSON, or none": {Column[[]byte]{compact, loose}, Column[[]byte]{compact, nil}, false},
 		"equal invalid JSON":          {jsonText("{"), jsonText("{"), false},
+		"two forms of a NULL flag":    {nullBool{Bool: true}, nullBool{}, false},
 
 		"another value":      {jsonText(compact), jsonText(`{"a":2}`), true},
 		"a value and none":   {Column[bool]{JSON: compact}, Column[bool]{JSON: []byte{}}, true},
@@ -111,6 +124,7 @@ func TestOnlyAJSONColumnMayChangeItsSpellingWithoutALoss(t *testing.T) {
 		"Value without an error": {withBareValue(loose), withBareValue(compact), true},
 		"Value with a parameter": {withParameter(loose), withParameter(compact), true},
 		"no bytes":               {withoutBytes{1}, withoutBytes{2}, true},
+		"bytes that JSON omits":  {withOmittedData{[]byte("{}")}, withOmittedData{}, true},
 	} {
 		for _, pair := range [][2]any{{row.a, row.b}, {row.b, row.a}} {
 			if _, lost := (shape.Comparison{Thorough: true}).Loss(reflect.ValueOf(pair[0]), reflect.ValueOf(pair[1])); lost != row.wantLost {

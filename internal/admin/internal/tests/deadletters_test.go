@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -265,5 +266,48 @@ func TestRetryAllSkipsJobsThatAnOperatorMadeDueEvenBeyondAPage(t *testing.T) {
 				t.Errorf("%v apart: got %d and %v, want %d", apart, n, err, want)
 			}
 		})
+	}
+}
+
+func TestBulkRetrySaysThatADriverCannotChangeRecordsAtAll(t *testing.T) {
+	t.Parallel()
+	d := &staged{fullStore: stores.Memory(t), limit: lacking(driver.FeatureCorrect)}
+	s := admin.New(&struct {
+		driver.Driver
+		driver.Lister
+	}{d, d}, ignore)
+	testenv.WantMessage(t, testenv.ErrorOf(s.RetryAll(t.Context(), "events", "publish", why)), "cannot change records")
+}
+
+func TestRetryThatStoppedHalfwayOnlyNeedsToStoreTheInput(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := stores.Memory(t)
+		o := newOutbox(t, d)
+		o.call("e", errDeclined)
+		retryWithout := func(failing any) error {
+			return admin.New(&staged{fullStore: d, before: func(_ context.Context, params any) error {
+				if reflect.TypeOf(params) == reflect.TypeOf(failing) {
+					return errCut
+				}
+				return nil
+			}}, ignore).Retry(t.Context(), o.show("e"), why)
+		}
+
+		wantRefusal(t, retryWithout(driver.ClaimParams{}), errCut, "connection cut")
+		testenv.Must(t, retryWithout(driver.ResolveParams{}))
+		o.resume(nil)
+		o.wantSent(1)
+	})
+}
+
+func TestOutcomeThatReplacedADeadLettersInputDoesNotCountAsOne(t *testing.T) {
+	t.Parallel()
+	failure := outcome.FailureFromOperator("no topic")
+	for _, stored := range [][]byte{failure, outcome.FromOperator([]byte("true"))} {
+		wantDeadLetters(t, admin.New(holding(t,
+			driver.Record{Key: keyOfEvent("e"), State: driver.StateCompleted, Outcome: failure},
+			driver.Record{Key: engine.LastFailureKey(keyOfEvent("e")), State: driver.StateCompleted, Outcome: stored},
+		), ignore), map[string][2]string{"e": {"no topic", "its input was not kept"}})
 	}
 }

@@ -139,3 +139,23 @@ func TestFindingAboutAKeyThatRunsAgainIsRefusedAsInProgress(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordThatJustReplacedADamagedOneIsNotForgotten(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSaga(t).do()
+		damagedReads := 2 // the operator's, and the one that checks for a change
+		tools := admin.New(&staged{fullStore: s.store, before: func(_ context.Context, params any) error {
+			if _, ok := params.(driver.InspectParams); ok && damagedReads > 0 {
+				damagedReads--
+				return driver.ErrCorrupt
+			}
+			return nil
+		}}, ignore)
+
+		wantRefusal(t, tools.Forget(t.Context(), showKey(t, tools, s.key), why), admin.ErrChanged, "the record changed")
+		if got := s.record().Status; got != admin.Succeeded {
+			t.Errorf("the record is %s, want it unchanged", got)
+		}
+	})
+}

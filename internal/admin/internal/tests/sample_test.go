@@ -37,6 +37,8 @@ func TestSampleComesFromTheSameFunctionAndStep(t *testing.T) {
 		stepOf(keyIn("payments", "other", "charge", "ann"), "reserve"): "",
 		stepOf(keyIn("payments", "pay", "charge", "bob"), "reserve"):   "",
 		stepOf(keyIn("payments", "k", "refund", "bob"), "pay"):         "",
+
+		keyIn(bobs.Scope, stepOf(bobs, "pay").ID): "", // a call whose operation and key only look like a step's
 	} {
 		s := admin.New(holding(t, unknownAt(anns), succeededWith(t, other, "string", "ch_1")), ignore)
 		r := showKey(t, s, anns)

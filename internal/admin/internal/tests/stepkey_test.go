@@ -10,6 +10,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/protocol/steprecord"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -76,4 +77,13 @@ func TestKeyOfAnotherStepThanTheInterruptedOneComesWithAWarning(t *testing.T) {
 		}
 		wantStepNeeded(t, admin.New(withoutLists(s.store), ignore), `a call finished the steps ["reserve"]`, s.record())
 	})
+}
+
+func TestRecordWithAnotherLayoutThanAStepsDoesNotCountAsOne(t *testing.T) {
+	t.Parallel()
+	call := keyIn("payments", "k")
+	for _, id := range []string{identity.JoinParts("k", "0"), identity.JoinParts("k", "0", identity.JoinParts("pay"), "more")} {
+		other := driver.Record{Key: driver.Key{Scope: steprecord.Key(call, 0, "").Scope, ID: id}, State: driver.StateReleased, Attempt: 1}
+		wantStepNeeded(t, admin.New(holding(t, other), ignore), "", admin.Record{Stored: call})
+	}
 }

@@ -11,10 +11,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vmihailenco/msgpack/v5/msgpcode"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -200,4 +204,43 @@ func TestNumberKeepsItsTypeDespiteAnEmptierSampleOrAnOverride(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOverrideTakesItsTypesFromTheSampleThatHasANumber(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, s := memory(t)
+		op := stores.Operation(t, "payments", d, idem.AtMostOnce)
+		call := func(key string, result map[string]any, err error) (map[string]any, error) {
+			time.Sleep(time.Second)
+			return idem.Execute(t.Context(), key, func(context.Context) (map[string]any, error) { return result, err }, idem.On(op))
+		}
+		_, _ = call("older", map[string]any{"amount": 5}, nil)
+		_, _ = call("newer", map[string]any{"ok": true}, nil)
+		_, _ = call("lost", nil, context.DeadlineExceeded)
+
+		lost := show(t, s, "lost")
+		review, err := s.Review(t.Context(), &lost, found(t, `{"ok":true,"amount":7}`).Unchecked(), admin.Unattended)
+		testenv.Must(t, errors.Join(err, s.Resolve(t.Context(), lost, review.Finding, why)))
+		if got, err := call("lost", nil, errDeclined); err != nil || got["amount"] != 7 {
+			t.Errorf("got a %T and %v, want the int 7", got["amount"], err)
+		}
+	})
+}
+
+func TestSampleWithTwoKeysOfOneJSONNameNeitherImposesAFalseTypeNorDropsAValue(t *testing.T) {
+	t.Parallel()
+	// The sample is a map with the keys 1 and "1", in that order.
+	beside := func(first, second any) func(admin.Finding) error {
+		stored := append(envelope.AppendHeader(nil, envelope.Value, "msgpack", "map[interface {}]interface {}", ""), msgpcode.FixedMapLow+2)
+		for _, part := range []any{1, first, "1", second} {
+			var err error
+			stored, err = codec.MessagePack().Append(stored, &part)
+			testenv.Must(t, err)
+		}
+		review := reviewerAmong(t, driver.Record{State: driver.StateCompleted, Outcome: envelope.Close(stored)})
+		return func(f admin.Finding) error { return testenv.ErrorOf(review(f)) }
+	}
+	wantVerdicts(t, beside(nil, 2.5), map[string]string{`{"1":3.5}`: ""})
+	wantVerdicts(t, beside([]map[string]any{{"cents": 1}}, "tea"), map[string]string{`{"1":"gift"}`: "doesn't fit the type"})
 }

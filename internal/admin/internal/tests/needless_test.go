@@ -1,0 +1,145 @@
+package tests_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/driverkit/traits"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+// requestsOf returns the requests with the parameter type P that act sends to d.
+func requestsOf[P any](t *testing.T, d *staged, act func(*admin.Store) error) (sent []P) {
+	t.Helper()
+	var mu sync.Mutex
+	d.before = func(_ context.Context, params any) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if p, ok := params.(P); ok {
+			sent = append(sent, p)
+		}
+		return nil
+	}
+	testenv.Must(t, act(admin.New(d, ignore)))
+	return sent
+}
+
+func TestListOfDeadLettersReadsAgainOnlyWhatTheScanCannotShow(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		plain, secret := stores.Memory(t), stores.Memory(t)
+		for _, o := range []*outbox{newOutbox(t, plain), newOutbox(t, secret, encrypted(t))} {
+			for id, err := range map[string]error{"short": errDeclined, "long": errLong, "sent": nil, "waiting": errBrokerDown} {
+				o.call(id, err)
+			}
+		}
+
+		for d, want := range map[fullStore][]driver.Key{
+			plain:  {keyOfEvent("long")},
+			secret: {engine.LastFailureKey(keyOfEvent("short")), engine.LastFailureKey(keyOfEvent("long"))},
+		} {
+			got := requestsOf[driver.InspectParams](t, &staged{fullStore: d}, func(s *admin.Store) error {
+				return testenv.ErrorOf(s.DeadLetters(t.Context(), "events", "publish"))
+			})
+			isUnwanted := func(p driver.InspectParams) bool { return !slices.Contains(want, p.Key) }
+			if len(got) != len(want) || slices.ContainsFunc(got, isUnwanted) {
+				t.Errorf("read %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+func TestBulkRetryOfSkippedDeadLettersDoesNotBurdenTheStore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := &staged{fullStore: stores.Memory(t), Holder: traits.Hold(traits.Traits{
+			BatchesRetries: func() bool { return true }, ExpectCrowd: func() { t.Error("the store was told to expect a crowd") },
+		})}
+		o := newOutbox(t, d.fullStore)
+		o.call("e", errDeclined)
+		testenv.Must(t, engine.DeleteLastFailure(t.Context(), o.driver, keyOfEvent("e")))
+		letters := deadLettersOf(t, o.Store)
+
+		got := requestsOf[any](t, d, func(s *admin.Store) error { return testenv.ErrorOf(s.RetryDeadLetters(t.Context(), letters, why)) })
+		if len(letters.Skipped()) != 1 || len(got) != 0 {
+			t.Errorf("sent %v for %+v, want no requests for one skipped dead letter", got, letters)
+		}
+	})
+}
+
+func TestSearchForAnAbsentKeyScansTwiceOnlyIfTheFirstScanSparesADownload(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		abilities traits.Holder
+		status    admin.Status
+		want      int
+	}{{serverFilters, "", 2}, {serverFilters, admin.Stuck, 1}, {traits.Holder{}, "", 1}} {
+		got := requestsOf[driver.ListParams](t, &staged{fullStore: holding(t), Holder: c.abilities}, func(s *admin.Store) error {
+			return testenv.ErrorOf(s.List(t.Context(), admin.ListParams{Key: "absent", Status: c.status, Scan: admin.ScanAll}))
+		})
+		if len(got) != c.want {
+			t.Errorf("sent %+v, want %d scans", got, c.want)
+		}
+	}
+}
+
+func TestDeadLettersAreScannedInLargerPagesOnlyIfTheServerFiltersThem(t *testing.T) {
+	t.Parallel()
+	pageSize := func(abilities traits.Traits) int {
+		return requestsOf[driver.ListParams](t, &staged{fullStore: holding(t), Holder: traits.Hold(abilities)}, func(s *admin.Store) error {
+			return testenv.ErrorOf(s.DeadLetters(t.Context(), "events", "publish"))
+		})[0].Limit
+	}
+	if filtered, other := pageSize(traits.Traits{FiltersFailedJobs: true}), pageSize(traits.Traits{FiltersLists: true}); filtered <= other {
+		t.Errorf("got pages of %d records with the filter and %d without, want more with it", filtered, other)
+	}
+}
+
+func TestReviewSearchesForNoStepsIfTheCallIsRunningOrNoOneWouldSeeTheWarning(t *testing.T) {
+	t.Parallel()
+	running := func(s *saga) *saga { return s.do(pay).claimWithInput(rerunnable) }
+	for name, c := range map[string]struct {
+		stage    func(s *saga) *saga
+		finding  admin.Finding
+		audience admin.Audience
+	}{
+		"unattended":       {func(s *saga) *saga { return s.do(reserve, pay) }, admin.FoundNotRun(), admin.Unattended},
+		"running, not run": {running, admin.FoundNotRun(), admin.Attended},
+		"running, failed":  {running, admin.FoundFailure("declined").Unchecked(), admin.Unattended},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := c.stage(newSaga(t))
+			r := s.record()
+			got := requestsOf[any](t, &staged{fullStore: s.store}, func(tools *admin.Store) error {
+				return testenv.ErrorOf(tools.Review(t.Context(), &r, c.finding, c.audience))
+			})
+			if len(got) != 0 {
+				t.Errorf("%s: sent %+v, want no requests", name, got)
+			}
+		})
+	}
+}
+
+func TestCheckOfStepKeysScansOnlyTheScopeThatItsCallsShare(t *testing.T) {
+	t.Parallel()
+	first, second := admin.Record{Stored: keyIn("payments", "1", "ann")}, admin.Record{Stored: keyIn("payments", "2", "ann")}
+	scans := func(calls ...admin.Record) []driver.ListParams {
+		return requestsOf[driver.ListParams](t, &staged{fullStore: holding(t)}, func(s *admin.Store) error {
+			return testenv.ErrorOf(s.CheckStepKeys(t.Context(), calls, []string{"pay"}))
+		})
+	}
+	if got, want := scans(first, second), steprecord.Key(first.Stored, 0, "").Scope; len(got) != 1 || got[0].Scope != want {
+		t.Errorf("sent %+v, want one scan of the scope %q", got, want)
+	}
+	if got := scans(); len(got) != 0 {
+		t.Errorf("sent %+v, want no scan without a call", got)
+	}
+}
