@@ -97,7 +97,7 @@ var errNoMessage = errors.New("enter the error message that callers should recei
 func (f changeForm) toCallFinding() (admin.Finding, error) {
 	switch {
 	case f.Action == actionSucceeded:
-		return admin.FoundSuccess(pasted(f.Result))
+		return admin.FoundSuccess([]byte(f.Result))
 	case f.Action == actionFailed && f.Failure == "":
 		return admin.Finding{}, errNoMessage
 	case f.Action == actionFailed:
@@ -107,7 +107,7 @@ func (f changeForm) toCallFinding() (admin.Finding, error) {
 		if err != nil {
 			return admin.Finding{}, errors.New("enter the status as a number, such as 201")
 		}
-		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), pasted(f.Body))
+		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), []byte(f.Body))
 	case f.Action == actionNotRun:
 		return admin.FoundNotRun(), nil
 	}
@@ -117,7 +117,7 @@ func (f changeForm) toCallFinding() (admin.Finding, error) {
 func (f changeForm) toStepFinding() (admin.StepFinding, error) {
 	switch {
 	case f.Action == actionStepSucceeded:
-		return admin.FoundStepSuccess(f.Step, pasted(f.Result))
+		return admin.FoundStepSuccess(f.Step, []byte(f.Result))
 	case f.Sentinel == "":
 		return admin.StepFinding{}, errors.New("enter the name that your program gives the error in idem.ReplayableSentinel")
 	case f.Failure == "":
@@ -125,6 +125,3 @@ func (f changeForm) toStepFinding() (admin.StepFinding, error) {
 	}
 	return admin.FoundStepFailure(f.Step, f.Sentinel, f.Failure), nil
 }
-
-// pasted drops the invisible byte-order mark that text copied from a file may begin with.
-func pasted(text string) []byte { return []byte(strings.TrimPrefix(text, "\ufeff")) }
