@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // WithFailureStatus lists the statuses that tell a customer that an [HTTP] call failed, such as 402,
@@ -102,7 +103,7 @@ var errInjectedPanic = errors.New("idemtest: simulated panic")
 
 // errOutcomeNotStored wraps ErrInvalid so that the engine gives up immediately, as it would after an
 // outage that lasts a lease.
-var errOutcomeNotStored = fmt.Errorf("idemtest: simulated outage of the store: %w", driver.ErrInvalid)
+var errOutcomeNotStored = errs.Wrapf(driver.ErrInvalid, "idemtest: simulated outage of the store")
 
 // faultsAfterEffect returns the faults that an effect injects itself once it happened.
 func (c *config) faultsAfterEffect() []Fault {
