@@ -25,7 +25,7 @@ func TestFlagsThatContradictEachOtherAreRefusedWithAdvice(t *testing.T) {
 		s.change("retry k --dead-letters").wants(exitUsage, "--dead-letters requires --operation and --function")
 		s.change("retry --operation events --function publish --error outage").wants(exitUsage, "--error requires --dead-letters")
 		s.change(retryDeadLetters+" --error=").wants(exitUsage, "must not be blank")
-		s.change("retry --operation events --function publish").wants(exitNotChanged, "jobs are waiting")
+		s.change("retry --operation events --function publish").wants(exitNotChanged, "jobs are waiting", "or add --dead-letters")
 		s.change("retry k").wants(exitNotFound)
 
 		s.change("resolve k --succeeded {").wants(exitFailed, "--succeeded:")
