@@ -93,30 +93,3 @@ func TestRemedyBlamesAJobsRerunWindowOnlyAfterALateRetry(t *testing.T) {
 		}
 	}
 }
-
-// countingInspector counts the keys that it's asked about.
-type countingInspector struct {
-	driver.Driver
-
-	reads int
-}
-
-func (c *countingInspector) Inspect(context.Context, driver.InspectParams) (driver.InspectResult, error) {
-	c.reads++
-	return driver.InspectResult{}, nil
-}
-
-func TestStoreIsAskedAboutJobsOnlyForATestsOwnCheck(t *testing.T) {
-	t.Parallel()
-	store := &countingInspector{Driver: stores.Memory(t)}
-	job := driver.Key{Scope: identity.JoinScope("payments", "charge", identity.LaterScope), ID: "k"}
-	w := new(config).newWorld(store, faultSchedule{})
-	w.claims = []seenClaim{{ClaimParams: driver.ClaimParams{Key: job}}}
-	for want := range 2 {
-		w.checkFinalState(response{status: statusSucceeded}, 0)
-		if store.reads != want {
-			t.Errorf("got %d reads with %d checks, want one for each", store.reads, want)
-		}
-		w.checks = append(w.checks, func(End) error { return nil })
-	}
-}

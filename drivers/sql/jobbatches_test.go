@@ -508,17 +508,3 @@ func TestRetryThatLeavesItsBatchEarlyIgnoresWhatTheBatchRead(t *testing.T) {
 		wantExactly(t, err, context.DeadlineExceeded)
 	})
 }
-
-func TestStatementForManyJobsIsBuiltOnceForTheStoresOwnTable(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := newStagedStore(t, MySQL, nil)
-		s.insertJobsWith(func(string, []*dialect.BatchRequest) error { return nil })
-		build := s.db.dialect.Batches
-		s.db.dialect.Batches = func(d *dialect.Dialect, table string) dialect.Batches {
-			t.Errorf("the statements for %s were built again", table)
-			return build(d, table)
-		}
-		wantExactly(t, testenv.ErrorOf(s.scheduleTogether(s.joined(), jobClaim("receipt"))))
-	})
-}

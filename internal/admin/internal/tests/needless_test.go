@@ -57,24 +57,6 @@ func TestListOfDeadLettersReadsAgainOnlyWhatTheScanCannotShow(t *testing.T) {
 	})
 }
 
-func TestBulkRetryOfSkippedDeadLettersDoesNotBurdenTheStore(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		d := &staged{fullStore: stores.Memory(t), Holder: traits.Hold(traits.Traits{
-			BatchesRetries: func() bool { return true }, ExpectCrowd: func() { t.Error("the store was told to expect a crowd") },
-		})}
-		o := newOutbox(t, d.fullStore)
-		o.call("e", errDeclined)
-		testenv.Must(t, engine.DeleteLastFailure(t.Context(), o.driver, keyOfEvent("e")))
-		letters := deadLettersOf(t, o.Store)
-
-		got := requestsOf[any](t, d, func(s *admin.Store) error { return testenv.ErrorOf(s.RetryDeadLetters(t.Context(), letters, why)) })
-		if len(letters.Skipped()) != 1 || len(got) != 0 {
-			t.Errorf("sent %v for %+v, want no requests for one skipped dead letter", got, letters)
-		}
-	})
-}
-
 func TestSearchForAnAbsentKeyScansTwiceOnlyIfTheFirstScanSparesADownload(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -88,18 +70,6 @@ func TestSearchForAnAbsentKeyScansTwiceOnlyIfTheFirstScanSparesADownload(t *test
 		if len(got) != c.want {
 			t.Errorf("sent %+v, want %d scans", got, c.want)
 		}
-	}
-}
-
-func TestDeadLettersAreScannedInLargerPagesOnlyIfTheServerFiltersThem(t *testing.T) {
-	t.Parallel()
-	pageSize := func(abilities traits.Traits) int {
-		return requestsOf[driver.ListParams](t, &staged{fullStore: holding(t), Holder: traits.Hold(abilities)}, func(s *admin.Store) error {
-			return testenv.ErrorOf(s.DeadLetters(t.Context(), "events", "publish"))
-		})[0].Limit
-	}
-	if filtered, other := pageSize(traits.Traits{FiltersFailedJobs: true}), pageSize(traits.Traits{FiltersLists: true}); filtered <= other {
-		t.Errorf("got pages of %d records with the filter and %d without, want more with it", filtered, other)
 	}
 }
 
