@@ -68,7 +68,7 @@ func TestJobNeedsOnlyTheValuesThatAHookFoundInSomeSuccessfulRequest(t *testing.T
 
 // fallbackContext has a value for every key that its parent lacks.
 type fallbackContext struct {
-	context.Context //nolint:containedctx // it's a context itself
+	context.Context
 }
 
 func (c fallbackContext) Value(key any) any {
