@@ -3,7 +3,7 @@ module github.com/idem-go/idem/idemotel
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 	go.opentelemetry.io/otel v1.28.0
 	go.opentelemetry.io/otel/metric v1.28.0
 	go.opentelemetry.io/otel/sdk v1.28.0

@@ -2,7 +2,7 @@ module github.com/idem-go/idem/drivers/mongo
 
 go 1.25.0
 
-require github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+require github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 
 require go.mongodb.org/mongo-driver/v2 v2.7.0
 

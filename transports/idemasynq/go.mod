@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 	github.com/labstack/echo/v5 v5.0.0
 )
 

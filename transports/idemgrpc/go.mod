@@ -3,8 +3,8 @@ module github.com/idem-go/idem/transports/idemgrpc
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
-	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270106061340-70c8fcd153e0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240318140521-94a12d6c2237
 	google.golang.org/grpc v1.64.0
 	google.golang.org/protobuf v1.33.0

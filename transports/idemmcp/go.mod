@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/google/jsonschema-go v0.4.3
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 	github.com/jmoiron/sqlx v1.3.5
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.50.1

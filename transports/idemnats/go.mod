@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemnats
 go 1.25.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 	github.com/nats-io/nats-server/v2 v2.10.22
 	github.com/nats-io/nats.go v1.46.1
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.1
-	github.com/idem-go/idem v0.0.0-20270105211940-97c64ab14645
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
 	go.uber.org/goleak v1.3.0
 )
 
