@@ -35,7 +35,6 @@ var (
 	routes           func(driver.Driver, http.HandlerFunc) (http.Handler, error)
 	newRequest       func(ctx context.Context, details ...any) *http.Request
 	withUnpaidOrder  func(*sql.DB) idemtest.Option
-	paidIfCharged    func(context.Context, *sql.DB) idemtest.Option
 	refund           func(http.ResponseWriter, *http.Request) error
 )
 
