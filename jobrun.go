@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
@@ -120,7 +119,7 @@ func (w *wrappedFunc[In, Out]) runJob(ctx context.Context, k *driver.UnfinishedK
 // storeLastError saves a failed run's error so that "idem show" can tell an operator why its job or
 // call is unfinished.
 func (op *Operation) storeLastError(ctx context.Context, k *driver.UnfinishedKey, run *Info, failure error, life time.Duration) {
-	if _, ofIdem := errs.As[*Error](failure); ofIdem && !run.Ran {
+	if _, ofIdem := errors.AsType[*Error](failure); ofIdem && !run.Ran {
 		return // the store failed, or another process has the key
 	}
 	last := resume.LastError{

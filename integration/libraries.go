@@ -6,6 +6,7 @@
 package integration
 
 import (
+	_ "github.com/andybalholm/brotli"
 	_ "github.com/aws/aws-sdk-go-v2/config"
 	_ "github.com/aws/aws-sdk-go-v2/credentials"
 	_ "github.com/creack/pty"
@@ -15,7 +16,7 @@ import (
 	_ "github.com/schollz/progressbar/v3"
 	_ "github.com/spf13/cobra"
 	_ "github.com/spf13/pflag"
-	_ "github.com/yuin/goldmark"
+	_ "github.com/yuin/goldmark/v2/parser"
 	_ "go.opentelemetry.io/otel/exporters/prometheus"
 	_ "golang.org/x/term"
 )

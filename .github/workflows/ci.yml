@@ -19,19 +19,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {command: RACE=1 .ci/step modules, go: "1.26"}
-          - {command: RACE=1 .ci/step modules, go: "1.27"}
-          - {command: .ci/step compat, go: "1.26"}
-          - {command: make lint, go: "1.27"}
-          - {command: make platforms, go: "1.26"}
-          - {command: .ci/step oldest, go: "1.25"}
+        command: [RACE=1 .ci/step modules, .ci/step compat, make lint, make platforms, GOEXPERIMENT=nojsonv2 make test]
     # As root on Debian, the servers and their clients come from the same packages, so pg_dump fits its server.
     container:
-      image: golang:${{ matrix.go }}-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size=6g
-    env:
-      GOTOOLCHAIN: auto # the program that starts MongoDB needs the Go of go.work
     steps:
       - uses: actions/checkout@v5
         with:

@@ -18,7 +18,7 @@ jobs:
         part: [core, tools, examples, etcd, lambda, sql, sql-conformance, drivers, mongo, mongo-failovers, dynamodb, transports, outages, programs, programs-mongo, programs-recovery, compat, metrics]
     # These tests kill their servers, so scripts/services must start them from packages, which it installs as root on Debian.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size=6g
     steps:
       - uses: actions/checkout@v5
@@ -43,7 +43,7 @@ jobs:
       matrix:
         version: ["8.0.19", "8.4.2"]
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --shm-size=6g
     env:
       IDEM_MYSQL_VERSION: ${{ matrix.version }}
@@ -88,9 +88,4 @@ jobs:
           go-version: stable
           cache-dependency-path: "**/go.sum"
       - run: go install golang.org/x/vuln/cmd/govulncheck@latest
-      - name: Scan the workspace, which the command is built from
-        run: govulncheck work
-      # The minimum versions are old on purpose, and a user's own requirements raise them, so these findings don't fail the job.
-      - name: Report on the oldest libraries that the modules allow
-        run: GOWORK=off RELEASED=1 scripts/each-module govulncheck ./...
-        continue-on-error: true
+      - run: govulncheck work

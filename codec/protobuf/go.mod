@@ -1,10 +1,11 @@
 module github.com/idem-go/idem/codec/protobuf
 
-go 1.25.0
+go 1.27.0
 
-require github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
-
-require google.golang.org/protobuf v1.33.0
+require (
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
+	google.golang.org/protobuf v1.36.12
+)
 
 require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect

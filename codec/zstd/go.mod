@@ -1,10 +1,10 @@
 module github.com/idem-go/idem/codec/zstd
 
-go 1.25.0
+go 1.27.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
-	github.com/klauspost/compress v1.16.0
+	github.com/klauspost/compress v1.21.1
 )
 
 require (

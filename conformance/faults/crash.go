@@ -9,8 +9,6 @@ import (
 	"os/exec"
 	"strconv"
 	"sync"
-
-	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // crashPointEnvVar is the environment variable that tells a child process which point to crash at.
@@ -85,7 +83,7 @@ func Crash(ctx context.Context, cmd *exec.Cmd, n int) (points []string, killed b
 		points = append(points, lines.Text())
 	}
 	err = cmd.Wait()
-	if _, ok := errs.As[*exec.ExitError](err); ok && n > 0 && len(points) == n && cmd.ProcessState.ExitCode() == -1 {
+	if _, ok := errors.AsType[*exec.ExitError](err); ok && n > 0 && len(points) == n && cmd.ProcessState.ExitCode() == -1 {
 		return points, true, nil
 	}
 	return points, false, errors.Join(err, ctx.Err())

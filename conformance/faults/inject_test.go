@@ -14,7 +14,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -42,7 +41,7 @@ func TestGuaranteesHoldUnderFaults(t *testing.T) {
 								time.Sleep(100 * time.Millisecond)
 								return runs[key].Add(1), ctx.Err()
 							}, idem.On(op), idem.WithWait(time.Duration(i)*100*time.Millisecond))
-							if e, ok := errs.As[*idem.Error](err); err != nil && !ok && !errors.Is(err, context.Canceled) {
+							if e, ok := errors.AsType[*idem.Error](err); err != nil && !ok && !errors.Is(err, context.Canceled) {
 								t.Errorf("seed %d, %v: %v %v", seed, g, e, err)
 							}
 						})

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	idemkv "github.com/idem-go/idem/drivers/kv"
-	"github.com/idem-go/idem/internal/base/errs"
 )
 
 // requestTimeout limits how long one request may take. A rule's test has no overall limit, because
@@ -19,7 +18,7 @@ var errRequestTimeout = fmt.Errorf("no response within %v: %w", requestTimeout, 
 
 // isTimeout reports whether a request hit either our time limit or the backend client's.
 func isTimeout(err error) bool {
-	timeout, ok := errs.As[interface {
+	timeout, ok := errors.AsType[interface {
 		error
 		Timeout() bool
 	}](err)

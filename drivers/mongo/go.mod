@@ -1,22 +1,23 @@
 module github.com/idem-go/idem/drivers/mongo
 
-go 1.25.0
-
-require github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
-
-require go.mongodb.org/mongo-driver/v2 v2.7.0
+go 1.27.0
 
 require (
-	github.com/klauspost/compress v1.17.6 // indirect
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
+	go.mongodb.org/mongo-driver/v2 v2.11.0
+)
+
+require (
+	github.com/klauspost/compress v1.21.1 // indirect
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
-	github.com/xdg-go/pbkdf2 v1.0.0 // indirect
-	github.com/xdg-go/scram v1.2.0 // indirect
+	github.com/xdg-go/scram v1.4.0 // indirect
 	github.com/xdg-go/stringprep v1.0.4 // indirect
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect
-	golang.org/x/crypto v0.33.0 // indirect
-	golang.org/x/sync v0.20.0 // indirect
-	golang.org/x/text v0.29.0 // indirect
+	golang.org/x/crypto v0.62.0 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
 )
 
 replace github.com/idem-go/idem => ../..

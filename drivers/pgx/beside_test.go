@@ -19,20 +19,18 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-// The oldest version of pgx that this module accepts has no PrepareConn, so BeforeAcquire shows
-// what the hook would get.
 func TestHookRefusesOnlyStatementsOfTheProgramBesideItsTransaction(t *testing.T) {
 	t.Parallel()
 	config, err := pgxpool.ParseConfig(newShop(t).url)
 	testenv.Must(t, err)
 	refusals := make(chan error, 100)
 	config.MaxConns = 3
-	config.BeforeAcquire = func(ctx context.Context, conn *pgx.Conn) bool { //nolint:staticcheck // see above
+	config.PrepareConn = func(ctx context.Context, conn *pgx.Conn) (bool, error) {
 		keep, err := idempgx.RefuseBesideTransaction(ctx, conn)
 		if err != nil {
 			refusals <- err
 		}
-		return keep
+		return keep, nil
 	}
 	pool, err := pgxpool.NewWithConfig(t.Context(), config)
 	testenv.Must(t, err)

@@ -15,7 +15,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -68,7 +67,7 @@ func TestFunctionDoesNotRunIfTheServerRefusesTheClaim(t *testing.T) {
 					t.Error("the function ran")
 					return 0, nil
 				}, idem.On(op))
-				if e, ok := errs.As[*idem.Error](err); !ok || !errors.Is(err, idem.ErrStore) || !e.Retryable() {
+				if e, ok := errors.AsType[*idem.Error](err); !ok || !errors.Is(err, idem.ErrStore) || !e.Retryable() {
 					t.Errorf("%v: %v, want a retryable ErrStore", g, err)
 				}
 			}

@@ -14,7 +14,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -100,7 +99,7 @@ func (l load) callUntilFinal(t *testing.T, book *ledger, key string) {
 			return book.effect(key), nil
 		}, idem.On(l.op))
 		cancel()
-		e, typed := errs.As[*idem.Error](err)
+		e, typed := errors.AsType[*idem.Error](err)
 		switch {
 		case err == nil:
 			book.answer(key, value)

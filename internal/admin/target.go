@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/protocol/resolve"
@@ -31,7 +30,7 @@ func (s *Store) targetOf(r *Record) *resolve.Target {
 
 // refusalOf rewords an error of package resolve, whose advice is for callers in Go.
 func refusalOf(err error) error {
-	p, ok := errs.As[*engine.Problem](err)
+	p, ok := errors.AsType[*engine.Problem](err)
 	switch {
 	case !ok:
 		return err

@@ -91,7 +91,7 @@ func TestTransactionIsNotRepeatedIfThatIsUnsafeOrPointless(t *testing.T) {
 				}
 				err := call(ctx, op, returning(row.failure))
 				wantMatch(t, err, row.want)
-				e, ok := errs.As[*idem.Error](err)
+				e, ok := errors.AsType[*idem.Error](err)
 				wantEqual(t, "retryable", ok && e.Retryable(), row.retryable)
 				wantEqual(t, "transactions", db.transactions.Load(), 1)
 			})

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
@@ -44,7 +43,7 @@ func TestErrorsThatCannotBeDecodedAreLeftOut(t *testing.T) {
 	t.Parallel()
 	nothing := "\x01d\x01\xc0" // a nil *declined, which has no text
 	err := replayer(t)(envelope.Close(append(envelope.AppendHeader(nil, envelope.Failure, "msgpack", "d", "declined"), nothing+"\x01c\x00"...)))
-	if _, ok := errs.As[*declined](err); ok || !errors.Is(err, context.Canceled) {
+	if _, ok := errors.AsType[*declined](err); ok || !errors.Is(err, context.Canceled) {
 		t.Errorf("%#v", err)
 	}
 }

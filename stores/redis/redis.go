@@ -21,7 +21,6 @@ import (
 	"github.com/redis/rueidis"
 
 	idemredis "github.com/idem-go/idem/drivers/redis"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/stores"
 	"github.com/idem-go/idem/stores/internal/tlsurl"
@@ -144,6 +143,6 @@ func connect(options rueidis.ClientOption) (rueidis.Client, error) {
 }
 
 func isErrorReply(err error) bool {
-	_, ok := errs.As[*rueidis.RedisError](err)
+	_, ok := errors.AsType[*rueidis.RedisError](err)
 	return ok
 }

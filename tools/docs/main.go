@@ -21,10 +21,10 @@ import (
 	"unicode"
 
 	"github.com/golangci/misspell"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/extension"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/text"
 )
 
 func main() {
@@ -110,29 +110,29 @@ func isSkipped(dir string) bool {
 
 func parse(source []byte) *document {
 	d := &document{source: source, headings: map[string]bool{}}
-	root := goldmark.New(goldmark.WithExtensions(extension.GFM)).Parser().Parse(text.NewReader(source))
+	root := parser.New(parser.WithExtensions(extension.NewGFMParser())).Parse(source)
 	_ = ast.Walk(root, func(n ast.Node, entering bool) (ast.WalkStatus, error) {
 		if !entering {
 			return ast.WalkContinue, nil
 		}
 		switch n := n.(type) {
 		case *ast.Heading:
-			heading := string(n.Lines().Value(source))
+			heading := text.NewLinesFromSegments(n.Source()).Str(source)
 			d.title = cmp.Or(d.title, heading)
 			d.headings[anchor(heading)] = true
 		case *ast.Link:
-			d.links = append(d.links, link{string(n.Destination), words(n, source)})
+			d.links = append(d.links, link{n.Destination.Str(source), words(n, source)})
 		case *ast.Image:
-			d.links = append(d.links, link{destination: string(n.Destination)})
-		case *ast.Paragraph, *ast.TextBlock:
+			d.links = append(d.links, link{destination: n.Destination.Str(source)})
+		case *ast.Paragraph:
 			d.prose = append(d.prose, words(n, source))
-		case *ast.FencedCodeBlock:
-			switch string(n.Language(source)) {
+		case *ast.CodeBlock:
+			switch language, _ := n.Language(source); language {
 			case "mermaid":
-				d.diagrams = append(d.diagrams, string(n.Lines().Value(source)))
+				d.diagrams = append(d.diagrams, n.Value.Str(source))
 			case "go":
-				before := source[:n.Lines().At(0).Start]
-				d.snippets = append(d.snippets, snippet{line: bytes.Count(before, []byte("\n")) + 1, code: string(n.Lines().Value(source))})
+				before := source[:n.Value.Segments()[0].Start]
+				d.snippets = append(d.snippets, snippet{line: bytes.Count(before, []byte("\n")) + 1, code: n.Value.Str(source)})
 			}
 		}
 		return ast.WalkContinue, nil
@@ -161,7 +161,7 @@ func words(n ast.Node, source []byte) string {
 		case *ast.CodeSpan:
 			b.WriteString("code")
 		case *ast.Text:
-			b.Write(child.Value(source))
+			b.WriteString(child.Value.Str(source))
 			if child.SoftLineBreak() {
 				b.WriteByte(' ')
 			}

@@ -82,9 +82,8 @@ func TestEachTestIsInExactlyOnePart(t *testing.T) {
 
 // runAnotherWay lists the test files that a check runs although a build constraint excludes them.
 var runAnotherWay = []string{
-	"codec/netaddress_go128_test.go",          // the nightly job with the newest Go runs it once that is Go 1.28
-	"idemtest/stores_test.go",                 // idemtest/internal/tests runs it through an overlay
-	"internal/format/identity/jsonv2_test.go", // CI runs it with Go 1.27
+	"codec/netaddress_go128_test.go", // the nightly job with the newest Go runs it once that is Go 1.28
+	"idemtest/stores_test.go",        // idemtest/internal/tests runs it through an overlay
 }
 
 func TestNoBuildConstraintHidesATestFromTheParts(t *testing.T) {

@@ -1,10 +1,10 @@
 module github.com/idem-go/idem/transports/idemecho5
 
-go 1.25.0
+go 1.27.0
 
 require (
 	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
-	github.com/labstack/echo/v5 v5.0.0
+	github.com/labstack/echo/v5 v5.5.0
 )
 
 require (
@@ -13,6 +13,3 @@ require (
 )
 
 replace github.com/idem-go/idem => ../..
-
-// Not every module proxy has v5.0.0. Programs ignore this line, so their version of echo stays as it is.
-replace github.com/labstack/echo/v5 v5.0.0 => github.com/labstack/echo/v5 v5.3.1

@@ -14,7 +14,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemmemory "github.com/idem-go/idem/drivers/memory"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemhttp"
@@ -46,14 +45,14 @@ func (statusErrors) New(status int, _ string) error { return &statusError{status
 func (statusErrors) Sentinels() []error             { return nil }
 
 func (statusErrors) Status(err error) int {
-	if e, ok := errs.As[*statusError](err); ok {
+	if e, ok := errors.AsType[*statusError](err); ok {
 		return e.status
 	}
 	return 0
 }
 
 func (statusErrors) Message(err error) (string, bool) {
-	e, ok := errs.As[*statusError](err)
+	e, ok := errors.AsType[*statusError](err)
 	return err.Error(), ok && e.cause == nil
 }
 

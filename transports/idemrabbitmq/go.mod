@@ -1,10 +1,11 @@
 module github.com/idem-go/idem/transports/idemrabbitmq
 
-go 1.25.0
+go 1.27.0
 
-require github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
-
-require github.com/rabbitmq/amqp091-go v1.10.0
+require (
+	github.com/idem-go/idem v0.0.0-20270106061340-70c8fcd153e0
+	github.com/rabbitmq/amqp091-go v1.17.0
+)
 
 require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect

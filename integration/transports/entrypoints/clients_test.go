@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemhttp"
 	"github.com/idem-go/idem/transports/idemmcp"
@@ -87,7 +86,7 @@ func callRPC(newClient rpc) client {
 		got := reply{status: status.Code(err).String(), replayed: errors.As(err, new(*idem.ReplayedError))}
 
 		details := status.Convert(err).Details()
-		if failure, ok := errs.As[*connect.Error](err); ok {
+		if failure, ok := errors.AsType[*connect.Error](err); ok {
 			got.status = failure.Code().String()
 			for _, detail := range failure.Details() {
 				value, err := detail.Value()

@@ -28,7 +28,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemtest"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemecho4"
@@ -245,7 +244,7 @@ func connectClient(must func(error), op *idem.Operation, fn work) func(context.C
 		request := connect.NewRequest(&pb.SimpleRequest{})
 		request.Header().Set(idemconnect.KeyHeader, key)
 		_, err := connect.NewClient[pb.SimpleRequest, pb.SimpleResponse](server.Client(), server.URL+procedure).CallUnary(ctx, request)
-		if failure, ok := errs.As[*connect.Error](err); ok && failure.Meta().Get(idemconnect.ReplayedHeader) != "" {
+		if failure, ok := errors.AsType[*connect.Error](err); ok && failure.Meta().Get(idemconnect.ReplayedHeader) != "" {
 			return &idem.ReplayedError{Message: err.Error()}
 		}
 		return err

@@ -25,7 +25,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemasynq"
 	"github.com/idem-go/idem/transports/idemevent"
@@ -158,7 +157,7 @@ func rpcCodeAndReason(t *testing.T, err error) (code codes.Code, reason string) 
 	t.Helper()
 	code = status.Code(err)
 	details := status.Convert(err).Details()
-	if failure, ok := errs.As[*connect.Error](err); ok {
+	if failure, ok := errors.AsType[*connect.Error](err); ok {
 		code = codes.Code(failure.Code())
 		for _, detail := range failure.Details() {
 			value, err := detail.Value()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 )
@@ -50,7 +49,7 @@ func RetrySoon(r Reason) Refusal { return Refusal{Reason: r, RetryAfter: time.Se
 
 // RefusalFor decides what a client is told about an error from idem.
 func RefusalFor(err error) Refusal {
-	e, ok := errs.As[*idem.Error](err)
+	e, ok := errors.AsType[*idem.Error](err)
 	if !ok {
 		return Refusal{Reason: Failed, NeedsLog: true}
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/base/wait"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -51,7 +50,7 @@ func TestConnectionIsClosedOnlyAfterErrorsThatMakeItUseless(t *testing.T) {
 
 			err := conn.doRequest(t.Context(), c.kind, failWith(c.err))
 			wantError(t, err, c.err)
-			if _, readOnly := errs.As[ReadOnlyError](err); readOnly != c.readOnly || errors.Is(err, sqldriver.ErrBadConn) != c.badConn {
+			if _, readOnly := errors.AsType[ReadOnlyError](err); readOnly != c.readOnly || errors.Is(err, sqldriver.ErrBadConn) != c.badConn {
 				t.Errorf("got %#v, want a ReadOnlyError: %t, and ErrBadConn: %t", err, c.readOnly, c.badConn)
 			}
 			conn.Release()

@@ -7,7 +7,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/base/wait"
 )
 
@@ -62,7 +61,7 @@ func (c *Conn) KillOrphanedTx() {
 // isNetworkError reports whether err comes from the network, rather than from the server or a
 // closed pool.
 func (p *Pool) isNetworkError(err error) bool {
-	_, network := errs.As[net.Error](err)
+	_, network := errors.AsType[net.Error](err)
 	return err != nil && (network || p.config.Lost(err) || errors.Is(err, ErrTooLong))
 }
 

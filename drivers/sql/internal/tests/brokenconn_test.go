@@ -10,7 +10,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -140,7 +139,7 @@ func (c *brokenConnFixture) check(t *testing.T, direct *idem.Operation, key, val
 	if succeeded && (value != "done "+key || before != 1) {
 		t.Errorf("%s: the call returned %q, and there are %d effects", key, value, before)
 	}
-	if e, ok := errs.As[*idem.Error](err); ok && !succeeded && !errors.Is(e, idem.ErrOutcomeUnknown) && before != 0 &&
+	if e, ok := errors.AsType[*idem.Error](err); ok && !succeeded && !errors.Is(e, idem.ErrOutcomeUnknown) && before != 0 &&
 		c.guarantee == idem.ExactlyOnce {
 		t.Errorf("%s: the call returned %v, and there are %d effects", key, err, before)
 	}

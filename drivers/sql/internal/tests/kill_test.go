@@ -22,7 +22,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -245,7 +244,7 @@ func (k killSpec) run(t *testing.T, key string, n int) (v victim, killed bool, e
 func wantUnknownAtOnce(t *testing.T, op *idem.Operation, v victim, began time.Time) {
 	t.Helper()
 	_, err := idem.Execute(t.Context(), v.Key, v.effect(nil), idem.On(op))
-	e, ok := errs.As[*idem.Error](err)
+	e, ok := errors.AsType[*idem.Error](err)
 	if !ok || !errors.Is(err, idem.ErrOutcomeUnknown) || e.Final && time.Since(began) < killLease {
 		t.Errorf("%s: the first call after the kill returned %v", v.Key, err)
 	}
@@ -256,7 +255,7 @@ func retry(t *testing.T, op *idem.Operation, v victim) {
 	t.Helper()
 	res, err := idem.ExecuteResult(t.Context(), v.Key, v.effect(nil), idem.On(op), idem.WithWait(time.Minute))
 	if v.Guarantee == idem.AtMostOnce && v.claimed() && !v.recorded() {
-		if e, ok := errs.As[*idem.Error](err); !ok || !errors.Is(err, idem.ErrOutcomeUnknown) || !e.Final {
+		if e, ok := errors.AsType[*idem.Error](err); !ok || !errors.Is(err, idem.ErrOutcomeUnknown) || !e.Final {
 			t.Errorf("%s was killed at %q, and the retry returned %v", v.Key, v.points[len(v.points)-1], err)
 		}
 		return

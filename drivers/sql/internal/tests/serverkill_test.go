@@ -14,7 +14,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -213,7 +212,7 @@ func (o *outage) work(ctx context.Context) {
 	for i := int(o.next.Add(1)) - 1; i < o.n; i = int(o.next.Add(1)) - 1 {
 		for ctx.Err() == nil {
 			_, err := idem.Execute(ctx, o.key(i), o.effect(o.key(i)), idem.On(o.op))
-			e, ok := errs.As[*idem.Error](err)
+			e, ok := errors.AsType[*idem.Error](err)
 			if err == nil || ok && errors.Is(e, idem.ErrOutcomeUnknown) && e.Final {
 				o.succeeded[i].Store(err == nil)
 				break

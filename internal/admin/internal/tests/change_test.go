@@ -13,7 +13,6 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -54,7 +53,7 @@ func TestNextCallGetsWhatAnOperatorHasFoundOut(t *testing.T) {
 	}
 
 	_, runs, err = next("failed", admin.FoundFailure("card declined"))
-	if replayed, ok := errs.As[*idem.ReplayedError](err); !ok || replayed.Message != "card declined" || runs != 0 {
+	if replayed, ok := errors.AsType[*idem.ReplayedError](err); !ok || replayed.Message != "card declined" || runs != 0 {
 		t.Errorf("%d runs, %v", runs, err)
 	}
 

@@ -2,8 +2,8 @@
 // idem's. It tries both orders under every guarantee, with each way that a handler can end before
 // and after the timeout.
 //
-// It imports no router and no database, so that an adapter can run it with its oldest library
-// version.
+// It imports no router and no database, so that an adapter's module can run it without requiring
+// them.
 package timeouts
 
 import (

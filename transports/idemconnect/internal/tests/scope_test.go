@@ -12,7 +12,6 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
@@ -44,7 +43,7 @@ func TestSharedKeyCannotBeUsedForAnotherMessageType(t *testing.T) {
 	_, err = connect.NewClient[pb.Empty, pb.Empty](server.Client(), server.URL+empty).CallUnary(t.Context(), first)
 	testenv.Must(t, err)
 	_, err = connect.NewClient[pb.ReconnectParams, pb.Empty](server.Client(), server.URL+start).CallUnary(t.Context(), second)
-	e, _ := errs.As[*connect.Error](err)
+	e, _ := errors.AsType[*connect.Error](err)
 	answer{err: e}.wantProblem(t, connect.CodeFailedPrecondition, idemconnect.KeyReused, false)
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/codec"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
 )
@@ -38,7 +37,7 @@ func TestClientSendsAKeyAndFindsTheReason(t *testing.T) {
 		if a := s.callTo(t.Context(), with, "outer"); a.body != "done" {
 			t.Errorf("%s: got %+v, want the body \"done\"", protocol, a)
 		}
-		e, ok := errs.As[*idem.Error](nested)
+		e, ok := errors.AsType[*idem.Error](nested)
 		if !errors.Is(nested, idem.ErrInProgress) || connect.CodeOf(nested) != connect.CodeAborted || !ok || !e.Retryable() || e.RetryAfter <= 0 {
 			t.Errorf("%s: got %v, want idem.ErrInProgress with the code Aborted and a time to retry", protocol, nested)
 		}

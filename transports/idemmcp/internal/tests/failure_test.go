@@ -2,6 +2,7 @@ package tests_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -13,7 +14,6 @@ import (
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
-	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemmcp"
@@ -113,7 +113,7 @@ func TestErrorOfTheProtocolIsReplayed(t *testing.T) {
 	client := serve(t, server)
 	for range 2 {
 		_, err := tryCall(t, client, "pay", request)
-		if e, ok := errs.As[*jsonrpc.Error](err); !ok || e.Code != 42 || runs.Load() != 1 {
+		if e, ok := errors.AsType[*jsonrpc.Error](err); !ok || e.Code != 42 || runs.Load() != 1 {
 			t.Errorf("%v after %d runs", err, runs.Load())
 		}
 	}

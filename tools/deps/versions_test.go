@@ -13,12 +13,27 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// go install ignores the workspace, so an old requirement gives users a library that we don't test,
-// without its security fixes.
-func TestCLIRequiresTheLibrariesThatTheWorkspaceTests(t *testing.T) {
+// go get and go install ignore the workspace, so an old requirement gives users a library that we
+// don't test, without its security fixes.
+func TestModulesRequireTheLibrariesThatTheWorkspaceTests(t *testing.T) {
 	t.Parallel()
 
-	required := librariesRequiredBy(t, "cmd/idem/go.mod")
+	content, err := os.ReadFile(filepath.Join(root, "go.work"))
+	testenv.Must(t, err)
+	workspace, err := modfile.ParseWork("go.work", content, nil)
+	testenv.Must(t, err)
+
+	for _, module := range workspace.Use {
+		checkVersions(t, filepath.Join(module.Path, "go.mod"))
+	}
+}
+
+// checkVersions reports each library that a go.mod file requires in an older version than the
+// workspace selects.
+func checkVersions(t *testing.T, path string) {
+	t.Helper()
+
+	required := librariesRequiredBy(t, path)
 
 	// Listing modules instead of packages covers the libraries of other platforms too. With -e,
 	// they needn't be downloaded.
@@ -38,7 +53,7 @@ func TestCLIRequiresTheLibrariesThatTheWorkspaceTests(t *testing.T) {
 		case !semver.IsValid(tested):
 			t.Errorf("got no version of %s from the workspace; run this test with the repository's go.work", library)
 		case semver.Compare(required[library], tested) < 0:
-			t.Errorf("cmd/idem/go.mod requires %s %s, but the workspace has %s; run `make newest`", library, required[library], tested)
+			t.Errorf("%s requires %s %s, but the workspace has %s; run `make newest`", path, library, required[library], tested)
 		}
 	}
 }
