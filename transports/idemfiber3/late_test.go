@@ -83,7 +83,6 @@ func retryAfterLate(t *testing.T, config fiber.Config, handler fiber.Handler) re
 	return pay()
 }
 
-// Up to Fiber 3.3, SendStatus finds the timeout's body in the response, and doesn't write its own.
 func TestLateSendStatusIsReplayed(t *testing.T) {
 	t.Parallel()
 	got := retryAfterLate(t, fiber.Config{}, func(c fiber.Ctx) error { return c.SendStatus(http.StatusOK) })

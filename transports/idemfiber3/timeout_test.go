@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,8 +21,6 @@ import (
 	"github.com/idem-go/idem/internal/testenv/suites/timeouts"
 	"github.com/idem-go/idem/transports/idemfiber3"
 )
-
-var fiberMinor = must(strconv.Atoi(strings.Split(fiber.Version, ".")[1]))
 
 func TestMain(m *testing.M) {
 	log.SetOutput(io.Discard) // the timeout middleware logs each panic with its stack
@@ -88,27 +85,9 @@ func (s shop) serve(t *testing.T, p *timeouts.Payment) string {
 	return "http://" + listener.Addr().String()
 }
 
-// losesWithStatus lists what the package's documentation says is lost behind a timeout with this
-// status. overwrites is true if the timeout writes into the handler's response.
-func losesWithStatus(status int, overwrites bool) func(timeouts.Ending) bool {
-	return func(e timeouts.Ending) bool {
-		sameStatus := fiberMinor < 7 && (e.Status == status || e.ErrorStatus == status)
-		return e.SendsNothing() || sameStatus || overwrites && e.WritesEarly
-	}
-}
-
 func TestRetryAfterTheDefaultTimeoutReceivesOnlyWhatTheHandlerSent(t *testing.T) {
 	t.Parallel()
-	status := http.StatusServiceUnavailable
-	if fiberMinor < 6 {
-		status = http.StatusRequestTimeout
-	}
-	timeouts.Router{
-		Serve: shop{}.serve,
-		Loses: losesWithStatus(status, fiberMinor <= 3),
-		// On these versions, the handler's 408 looks exactly like a success that sets no status.
-		Skips: func(e timeouts.Ending) bool { return fiberMinor <= 3 && e.Status == http.StatusRequestTimeout },
-	}.Run(t)
+	timeouts.Router{Serve: shop{}.serve, Loses: timeouts.Ending.SendsNothing}.Run(t)
 }
 
 func TestRetryAfterACustomTimeoutReceivesOnlyWhatTheHandlerSent(t *testing.T) {
@@ -116,13 +95,9 @@ func TestRetryAfterACustomTimeoutReceivesOnlyWhatTheHandlerSent(t *testing.T) {
 	for _, status := range []int{http.StatusRequestTimeout, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
 		t.Run(strconv.Itoa(status), func(t *testing.T) {
 			t.Parallel()
-			overwrites := fiberMinor < 7
 			timeouts.Router{
 				Serve: shop{onTimeout: func(c fiber.Ctx) error { return c.Status(status).JSON(fiber.Map{"error": "too slow"}) }}.serve,
-				Loses: func(e timeouts.Ending) bool {
-					setsNoStatus := e.Status == 0 && e.Body != ""
-					return losesWithStatus(status, overwrites)(e) || overwrites && setsNoStatus
-				},
+				Loses: timeouts.Ending.SendsNothing,
 			}.Run(t)
 		})
 	}
@@ -141,7 +116,7 @@ func TestErrorThatALoggerHidesIsNotReplayedAsASuccess(t *testing.T) {
 			}}
 		}}.serve,
 		OnlyOutside: true,
-		Loses:       func(timeouts.Ending) bool { return fiberMinor >= 6 },
+		Loses:       func(timeouts.Ending) bool { return true },
 		Skips:       func(e timeouts.Ending) bool { return !errors.Is(e.Err, timeouts.ErrDeclined) },
 	}.Run(t)
 }
