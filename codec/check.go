@@ -129,8 +129,7 @@ func holdsPointer(t reflect.Type) bool {
 	case reflect.Array:
 		return holdsPointer(t.Elem())
 	case reflect.Struct:
-		for i := range t.NumField() {
-			f := t.Field(i)
+		for f := range t.Fields() {
 			if t != timeType && f.IsExported() && holdsPointer(f.Type) {
 				return true
 			}
@@ -155,8 +154,7 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 	case !shape.Promoted(t, w.method(out, true)):
 		return nil
 	}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		if name, _ := w.tag(f); stores(f, name) && !shape.Provides(f, w.method(out, true)) && f.Type.Size() > 0 && !shape.NoData(f.Type) {
 			return refuse(t, "give the embedded field a name, because its method encodes the whole struct and omits "+f.Name)
 		}
@@ -244,8 +242,7 @@ func (w *walk) names(f storedField) []string {
 
 // onlyEmpty reports whether a struct contains nothing but embedded structs that are empty.
 func onlyEmpty(t reflect.Type) bool {
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		if !f.Anonymous || f.Type.Kind() != reflect.Struct || !onlyEmpty(f.Type) {
 			return false
 		}

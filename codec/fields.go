@@ -21,8 +21,7 @@ func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 	var found []storedField
 	inner := map[int][]storedField{} // the fields of each embedded struct, by the index of the struct
 	count := map[string]int{}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		name, options := tag(f)
 		if !stores(f, name) {
 			continue
@@ -36,8 +35,7 @@ func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 		}
 		count[storedName(f, name)]++
 	}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		name, _ := tag(f)
 		if !stores(f, name) {
 			continue

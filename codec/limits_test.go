@@ -64,7 +64,7 @@ func TestValueMayBeNestedExactlyAThousandLevelsDeep(t *testing.T) {
 		{storedValue{[]any{1}, "\x91\x01"}, "\x91", inList},
 		{storedValue{map[string]any{"a": 1}, "\x81\xa1a\x01"}, "\x91", inList},
 		{storedValue{int64(1), "\x92\xd4\x02\x09\x01"}, "\x91", inList},
-		{storedValue{link{}, "\x81\xa1V\xc0"}, "\x81\xa1V", func(v any) any { return link{pointerTo(v.(link))} }},
+		{storedValue{link{}, "\x81\xa1V\xc0"}, "\x81\xa1V", func(v any) any { return link{new(v.(link))} }},
 	} {
 		deepest := row.innermost
 		for range 999 {

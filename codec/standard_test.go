@@ -24,8 +24,6 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-func pointerTo[T any](v T) *T { return &v }
-
 // A new version of Go can give a type a method such as MarshalText, which changes how it's stored.
 // If this test fails, keep the bytes below, and have the codec go on writing them, as netaddress.go
 // does.
@@ -37,36 +35,36 @@ func TestStoredBytesOfStandardTypesDoNotDependOnGo(t *testing.T) {
 		want  string
 	}{
 		{&instant, "c70c010000000070dd552500000006"},
-		{pointerTo(time.Minute), "cf0000000df8475800"},
-		{pointerTo(time.March), "03"},
-		{pointerTo(time.Friday), "05"},
+		{new(time.Minute), "cf0000000df8475800"},
+		{new(time.March), "03"},
+		{new(time.Friday), "05"},
 		{big.NewInt(-1250), "c4052d31323530"},
 		{big.NewRat(1, 3), "c403312f33"},
 		{big.NewFloat(1.5), "c403312e35"},
-		{pointerTo(net.ParseIP("192.0.2.1")), "c4093139322e302e322e31"},
-		{pointerTo(net.CIDRMask(24, 32)), "c404ffffff00"},
+		{new(net.ParseIP("192.0.2.1")), "c4093139322e302e322e31"},
+		{new(net.CIDRMask(24, 32)), "c404ffffff00"},
 		{&net.HardwareAddr{0, 0, 0x5e, 0, 0x53, 0xff}, "c40600005e0053ff"},
-		{pointerTo(new(net.HardwareAddr)), "d40300"},
+		{new(new(net.HardwareAddr)), "d40300"},
 		{&net.IPNet{IP: net.ParseIP("192.0.2.0"), Mask: net.CIDRMask(24, 32)}, "82a24950c4093139322e302e322e30a44d61736bc404ffffff00"},
 		{&net.TCPAddr{IP: net.ParseIP("192.0.2.1"), Port: 443}, "83a24950c4093139322e302e322e31a4506f7274cd01bba45a6f6e65a0"},
-		{pointerTo(netip.MustParseAddr("2001:db8::1")), "c41020010db8000000000000000000000001"},
-		{pointerTo(netip.MustParseAddrPort("192.0.2.1:443")), "c406c0000201bb01"},
-		{pointerTo(netip.MustParsePrefix("192.0.2.0/24")), "c405c000020018"},
+		{new(netip.MustParseAddr("2001:db8::1")), "c41020010db8000000000000000000000001"},
+		{new(netip.MustParseAddrPort("192.0.2.1:443")), "c406c0000201bb01"},
+		{new(netip.MustParsePrefix("192.0.2.0/24")), "c405c000020018"},
 		{&url.URL{Scheme: "https", Host: "example.com", Path: "/a b"}, "c41968747470733a2f2f6578616d706c652e636f6d2f6125323062"},
-		{pointerTo(new(url.URL)), "c400"},
+		{new(new(url.URL)), "c400"},
 		{&url.Values{"a": {"b"}}, "81a16191a162"},
 		{&http.Header{"A": {"b"}}, "81a14191a162"},
 		{&mail.Address{Name: "A", Address: "a@example.com"}, "82a44e616d65a141a741646472657373ad61406578616d706c652e636f6d"},
-		{pointerTo(json.RawMessage(`{"a":1}`)), "c4077b2261223a317d"},
-		{pointerTo(json.Number("12.50")), "a531322e3530"},
+		{new(json.RawMessage(`{"a":1}`)), "c4077b2261223a317d"},
+		{new(json.Number("12.50")), "a531322e3530"},
 		{&sql.NullString{String: "a", Valid: true}, "82a6537472696e67a161a556616c6964c3"},
 		{&sql.NullInt64{Int64: 5, Valid: true}, "82a5496e74363405a556616c6964c3"},
 		{&sql.NullFloat64{Float64: 0.5, Valid: true}, "82a7466c6f61743634cb3fe0000000000000a556616c6964c3"},
 		{&sql.NullBool{Bool: true, Valid: true}, "82a4426f6f6cc3a556616c6964c3"},
 		{&sql.NullTime{Time: instant, Valid: true}, "82a454696d65c70c010000000070dd552500000006a556616c6964c3"},
 		{&sql.Null[int]{V: 5, Valid: true}, "82a15605a556616c6964c3"},
-		{pointerTo(slog.LevelWarn), "c4045741524e"},
-		{pointerTo(fs.FileMode(0o644)), "cd01a4"},
+		{new(slog.LevelWarn), "c4045741524e"},
+		{new(fs.FileMode(0o644)), "cd01a4"},
 		{regexp.MustCompile("a+"), "c402612b"},
 	} {
 		data, err := codec.MessagePack().Append(nil, row.value)
@@ -128,7 +126,7 @@ func TestPointerToAZeroValueThatWouldNotComeBackIsRefused(t *testing.T) {
 		testenv.Must(t, err)
 		checkDecodesTo(t, data, zero)
 	}
-	for _, pointer := range []any{pointerTo(new(regexp.Regexp)), pointerTo(new(x509.OID))} {
+	for _, pointer := range []any{new(new(regexp.Regexp)), new(new(x509.OID))} {
 		_, err := codec.MessagePack().Append(nil, pointer)
 		testenv.WantMessage(t, err, "pointer to a nil value")
 	}

@@ -252,7 +252,7 @@ func TestValueThatWouldNotComeBackIsNotStored(t *testing.T) {
 		verbatim("\x92\x01"),
 		verbatim("\x01\x02"),
 		new(verbatim),
-		besideFee[*verbatim]{V: pointerTo(verbatim("\xc0"))},
+		besideFee[*verbatim]{V: new(verbatim("\xc0"))},
 		rivalMethods{lenientCents{5}, binaryOnly{}, Stamp{}},
 		map[any]int{Public{}: 1},
 		pair[int, chan int]{},
@@ -265,7 +265,7 @@ func TestValueThatWouldNotComeBackIsNotStored(t *testing.T) {
 		struct {
 			Fee
 			_msgpack struct{} `msgpack:",as_array"`
-		}{Fee: Fee{cents: 5}},
+		}{cents: 5},
 	} {
 		if got, err := store(value); err == nil {
 			t.Errorf("%#v was stored as %+q, want an error", value, got)

@@ -36,11 +36,11 @@ func (r *Record) Matches(state State) bool {
 // none. The mark holds a duration, because only the store knows when the first run began.
 func rerunWindowOf(owner string) time.Duration {
 	const opening = " (idem.RerunWindow "
-	at := strings.LastIndex(owner, opening)
-	if at < 0 {
+	_, after, ok := strings.CutLast(owner, opening)
+	if !ok {
 		return 0
 	}
-	text, _, _ := strings.Cut(owner[at+len(opening):], ")")
+	text, _, _ := strings.Cut(after, ")")
 	window, _ := time.ParseDuration(text) // 0 if a description only imitates the mark
 	return max(window, 0)
 }

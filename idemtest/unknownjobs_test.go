@@ -67,7 +67,7 @@ func TestStoreDecidesWhichJobsAreUnknownIfItCanBeAsked(t *testing.T) {
 	} {
 		_ = idem.Do(t.Context(), "k", func(context.Context) error { return c.err }, idem.On(op), idem.WithScope(c.scopes[0]), idem.WithScope(c.scopes[1]))
 		key := driver.Key{Scope: identity.JoinScope("payments", c.scopes...), ID: "k"}
-		claims = append(claims, seenClaim{ClaimParams: driver.ClaimParams{Key: key}})
+		claims = append(claims, seenClaim{Key: key})
 		seemedUnknown[key] = c.scopes[0] != "given up"
 	}
 

@@ -65,9 +65,8 @@ func TestRequestThatTimesOutIsNotCalledWrong(t *testing.T) {
 			return slow{Backend: &kvmem.Backend{}, mismatch: time.Hour, timeout: errors.New("request aborted")}
 		},
 		"limit of the client": func() idemkv.Backend {
-			return &mutated{data: &kvmem.Backend{}, mutant: mutant{
-				get: func(*mutated, string) ([]byte, string, error) { return nil, "", os.ErrDeadlineExceeded },
-			}}
+			return &mutated{data: &kvmem.Backend{},
+				get: func(*mutated, string) ([]byte, string, error) { return nil, "", os.ErrDeadlineExceeded }}
 		},
 	} {
 		got := verdicts(t, open)
@@ -80,10 +79,10 @@ func TestRequestThatTimesOutIsNotCalledWrong(t *testing.T) {
 func TestSlowBackendThatIsWrongBreaksItsRule(t *testing.T) {
 	t.Parallel()
 	got := verdicts(t, func() idemkv.Backend {
-		return &mutated{data: &kvmem.Backend{}, mutant: mutant{put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
+		return &mutated{data: &kvmem.Backend{}, put: func(m *mutated, key string, value []byte, revision string) (string, bool, error) {
 			defer time.Sleep(20 * time.Second)
 			return m.putInTwoSteps(key, value, revision)
-		}}}
+		}}
 	})
 	if all := strings.Join(got, "\n"); !strings.Contains(all, "breaks this rule: Of concurrent Puts") {
 		t.Errorf("got %q, want a broken rule about concurrent Puts", got)

@@ -5,13 +5,12 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
 func TestCacheKeepsTheLatestItemWithinItsSize(t *testing.T) {
 	t.Parallel()
 	var cache itemCache
-	it := item{revision: "revision", Record: record.Record{State: driver.StateClaimed, Payload: make([]byte, maxPayloadSize)}}
+	it := item{revision: "revision", State: driver.StateClaimed, Payload: make([]byte, maxPayloadSize)}
 	fitting := maxCacheSize / cachedSize(&it)
 
 	for i := range 4 * fitting {

@@ -19,8 +19,7 @@ import (
 // reportOnlyLastReason hides the record's failed condition, because AWS doesn't promise to report
 // every item that would fail.
 func reportOnlyLastReason(_, output any, err error) (any, error) {
-	var canceled *types.TransactionCanceledException
-	if errors.As(err, &canceled) {
+	if canceled, ok := errors.AsType[*types.TransactionCanceledException](err); ok {
 		for i := range len(canceled.CancellationReasons) - 1 {
 			canceled.CancellationReasons[i].Code = aws.String("None")
 		}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/driverkit/record"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/kvmem"
 )
@@ -196,11 +195,9 @@ func TestLargestRecordFitsTheLargestValue(t *testing.T) {
 	key := driver.Key{Scope: long, ID: long}
 	const large = math.MaxInt64
 	r := storedRecord{
-		Record: record.Record{
-			Fence: large, Generation: large, Attempt: math.MaxInt32, Format: math.MaxInt32, State: driver.StateCompleted,
-			ClaimedAt: large, End: large, Retention: large, Tombstone: large, ResumeAt: large,
-			Owner: long[:driver.MaxOwner], Fingerprint: make([]byte, maxFingerprint), Payload: make([]byte, defaultMaxValueSize-recordOverhead),
-		},
+		Fence: large, Generation: large, Attempt: math.MaxInt32, Format: math.MaxInt32, State: driver.StateCompleted,
+		ClaimedAt: large, End: large, Retention: large, Tombstone: large, ResumeAt: large,
+		Owner: long[:driver.MaxOwner], Fingerprint: make([]byte, maxFingerprint), Payload: make([]byte, defaultMaxValueSize-recordOverhead),
 		key: key, writtenAt: large, step: stepLink{recordIDOf(key), large, long},
 		expiryEntry: newEntryKey(expiryFolder, large), unfinishedEntry: newEntryKey(recordIDOf(key).unfinishedEntryPrefix(), large),
 	}

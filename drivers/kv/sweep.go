@@ -96,7 +96,7 @@ func (s *Store) sweep(ctx context.Context) error {
 		}
 		// Other processes may be sweeping the same page. With a random order, they share the work
 		// instead of repeating it.
-		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) //nolint:gosec // nobody gains by knowing the order
+		rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 		for group := range slices.Chunk(keys, 4*maxConcurrentVisits) {
 			if _, err := visitConcurrently(ctx, group, s.purgeByExpiryEntry); err != nil {
 				return err

@@ -79,9 +79,8 @@ func (c *confirmingClient) DoOnNode(context.Context, string, ...idemredis.Comman
 func newConfirmingStore(t *testing.T, opts ...idemredis.Option) (*testStore, *confirmingClient) {
 	t.Helper()
 	b := setup(t)
-	client := &confirmingClient{nodeErr: errRequestFailed, scriptedClient: scriptedClient{
-		server: b.client, replies: map[string]idemredis.Reply{"WAIT": {Value: int64(1)}, "WAITAOF": {Value: []any{int64(1)}}},
-	}}
+	client := &confirmingClient{nodeErr: errRequestFailed,
+		server: b.client, replies: map[string]idemredis.Reply{"WAIT": {Value: int64(1)}, "WAITAOF": {Value: []any{int64(1)}}}}
 	var err error
 	b.Store, err = idemredis.NewWithClient(client, append(opts, idemredis.WithPrefix(b.prefix))...)
 	testenv.Must(t, err)
@@ -238,9 +237,8 @@ func (c *contextKeepingClient) DoOnOneConn(ctx context.Context, commands ...idem
 
 func TestUndoneClaimLeavesNoContextActive(t *testing.T) {
 	t.Parallel()
-	client := &contextKeepingClient{scriptedClient: scriptedClient{
-		server: dial(t, standalone(t)), replies: map[string]idemredis.Reply{"WAIT": {Value: int64(0)}},
-	}}
+	client := &contextKeepingClient{
+		server: dial(t, standalone(t)), replies: map[string]idemredis.Reply{"WAIT": {Value: int64(0)}}}
 	store, err := idemredis.NewWithClient(client, idemredis.WithPrefix(newPrefix()), idemredis.WithWaitReplicas(1, time.Minute))
 	testenv.Must(t, err)
 	if _, err := store.Claim(context.WithoutCancel(t.Context()), claimOf("pay-1")); !errors.Is(err, driver.ErrBusy) {

@@ -197,7 +197,7 @@ func TestOnlyAListingByStateUsesSmallRequests(t *testing.T) {
 		scanCount string
 		pipeline  int
 	}{0: {"1000", 100}, driver.StateUncertain: {"250", 25}} {
-		client := &pipelineMeasuringClient{scriptedClient: scriptedClient{replies: safeMaster()}}
+		client := &pipelineMeasuringClient{replies: safeMaster()}
 		client.replies["EVALSHA"] = idemredis.Reply{Value: []any{int64(0)}}
 		client.replies["SCAN"] = idemredis.Reply{Err: errors.New("the wrong COUNT")}
 		client.replies["SCAN 0 MATCH "+idemredis.DefaultPrefix+"[1-9]* COUNT "+want.scanCount] = scanReply(keys...)

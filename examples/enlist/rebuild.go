@@ -20,6 +20,6 @@ func rebuildLostResponse(respond func(http.ResponseWriter, *http.Request) bool) 
 		}
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(p.Status)
-		_ = json.NewEncoder(w).Encode(p) // a client that disconnected can retry
+		_ = json.NewEncoder(w).Encode(p) //nolint:errchkjson // a client that disconnected can retry
 	})
 }

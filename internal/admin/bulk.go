@@ -54,7 +54,7 @@ func (s *Store) RetryAll(ctx context.Context, operation, function string, why Re
 	})
 	err = cmp.Or(err, first)
 
-	about := Record{Name: Name{Operation: operation, Scopes: []string{function}}, Status: Waiting}
+	about := Record{Operation: operation, Scopes: []string{function}, Status: Waiting}
 	s.audit(ctx, Change{Action: fmt.Sprintf("retry all (%d calls)", changed), Record: about, Reason: why, Err: err})
 	return changed, err
 }
@@ -103,7 +103,7 @@ func (s *Store) RetryDeadLetters(ctx context.Context, letters DeadLetters, why R
 		}
 		return s.requeue(ctx, job, last.Input)
 	})
-	about := Record{Name: Name{Operation: letters[0].Operation, Scopes: []string{letters[0].Function()}}, Status: Failed}
+	about := Record{Operation: letters[0].Operation, Scopes: []string{letters[0].Function()}, Status: Failed}
 	s.audit(ctx, Change{Action: fmt.Sprintf("retry dead letters (%d of %d)", changed, len(letters)), Record: about, Reason: why, Err: err})
 	return changed, err
 }

@@ -84,7 +84,7 @@ func TestNotRunOnAMissingOrRunningKeyIsRefusedWithoutLookingForACommit(t *testin
 func TestOnlyCorrectIsToldThatAStoredCommitContradictsNotRun(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := enlisting(t, &visibleMarks{commitMarks: commitMarks{taken: true}})
+		op := enlisting(t, &visibleMarks{taken: true})
 		wantError(t, call(t.Context(), op, enlistNewTransaction), idem.ErrLeaseLost)
 
 		testenv.WantMessage(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()), "someone may have settled it already")

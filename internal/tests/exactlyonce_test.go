@@ -177,7 +177,7 @@ func TestPanicReachesTheCallerOnlyAfterTheRollback(t *testing.T) {
 func TestTransactionThatIsTooLargeEvenWithoutItsResultRunsOnlyTwice(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := &outgrown{undecided: undecided{Store: stores.Memory(t), again: true}}
+		store := &outgrown{Store: stores.Memory(t), again: true}
 		wantError(t, idem.Do(t.Context(), "pay-42", nothing, idem.On(operationOn(t, store, idem.ExactlyOnce))), idem.ErrStore)
 		if store.runs != 2 {
 			t.Errorf("got %d runs, want 2", store.runs)
@@ -189,7 +189,7 @@ func TestResultThatIsTooLargeInTheLastRunEndsTheCall(t *testing.T) {
 	t.Parallel()
 	const maxRuns = 10
 	synctest.Test(t, func(t *testing.T) {
-		store := &outgrown{undecided: undecided{Store: stores.Memory(t), again: true}, conflicts: maxRuns - 1}
+		store := &outgrown{Store: stores.Memory(t), again: true, conflicts: maxRuns - 1}
 		err := idem.Do(t.Context(), "pay-42", endsWith(nil), idem.On(operationOn(t, store, idem.ExactlyOnce)))
 		wantError(t, err, idem.ErrStore)
 		if store.runs != maxRuns {
@@ -443,7 +443,7 @@ func (u *undecided) Transact(ctx context.Context, _ driver.TransactParams, fn dr
 func TestConflictInEveryRunIsARetryableError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		store := &outgrown{undecided: undecided{Store: stores.Memory(t), again: true}, conflicts: 1000}
+		store := &outgrown{Store: stores.Memory(t), again: true, conflicts: 1000}
 		errDeadlock := errors.New("deadlock")
 
 		err := idem.Do(t.Context(), "pay-42", endsWith(errDeadlock), idem.On(operationOn(t, store, idem.ExactlyOnce)))
@@ -474,7 +474,7 @@ func TestCancelledCallDoesNotReturnWhileItUsesTheTransactionOfItsCaller(t *testi
 	t.Parallel()
 	for _, timeout := range []time.Duration{500 * time.Millisecond, 1500 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
-			store := &slowJoiner{undecided: undecided{Store: stores.Memory(t)}, returned: make(chan struct{})}
+			store := &slowJoiner{Store: stores.Memory(t), returned: make(chan struct{})}
 			ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), driver.TransactionKey{}, store), timeout)
 			defer cancel()
 

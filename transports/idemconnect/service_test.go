@@ -1,7 +1,6 @@
 package idemconnect_test
 
 import (
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
@@ -12,15 +11,15 @@ import (
 
 func init() { //nolint:gochecknoinits // generated code registers its services this way too
 	file, err := protodesc.NewFile(&descriptorpb.FileDescriptorProto{
-		Name:       proto.String("shop/v1/payments.proto"),
-		Package:    proto.String("shop.v1"),
+		Name:       new("shop/v1/payments.proto"),
+		Package:    new("shop.v1"),
 		Dependency: []string{"google/protobuf/wrappers.proto"},
 		Service: []*descriptorpb.ServiceDescriptorProto{{
-			Name: proto.String("Payments"),
+			Name: new("Payments"),
 			Method: []*descriptorpb.MethodDescriptorProto{{
-				Name:       proto.String("Charge"),
-				InputType:  proto.String(".google.protobuf.Int64Value"),
-				OutputType: proto.String(".google.protobuf.StringValue"),
+				Name:       new("Charge"),
+				InputType:  new(".google.protobuf.Int64Value"),
+				OutputType: new(".google.protobuf.StringValue"),
 			}},
 		}},
 	}, protoregistry.GlobalFiles)

@@ -80,7 +80,7 @@ func handlerRunFor(w http.ResponseWriter, r *http.Request) *handlerRun {
 	x, ok := r.Context().Value(handlerRunKey{}).(*handlerRun)
 	switch {
 	case !ok:
-		outside := &middleware{config: config{logger: slog.Default()}}
+		outside := &middleware{logger: slog.Default()}
 		return &handlerRun{middleware: outside, router: plainRouter{}}
 	case x.isRecording && r.RequestURI != x.uri && !writesTo(w, &x.rec):
 		return x.newUnrecordedRun(r.Context())

@@ -35,7 +35,7 @@ func TestEveryReasonHasItsRecordedResponse(t *testing.T) {
 func TestEveryReasonOfANestedCallHasItsRecordedResponse(t *testing.T) {
 	t.Parallel()
 	refusals.Check(t, "testdata/refusals/nested.txt", func(logger *slog.Logger, err error) string {
-		m := &middleware{config: config{logger: logger}, next: HandlerFunc(func(http.ResponseWriter, *http.Request) error { return err })}
+		m := &middleware{logger: logger, next: HandlerFunc(func(http.ResponseWriter, *http.Request) error { return err })}
 		return describeProblem(m.serveUnprotected)
 	})
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func toolWithLogger(logger *slog.Logger) *protectedTool {
-	return &protectedTool{name: "pay", config: config{logger: logger, keyArgument: "idempotency_key"}}
+	return &protectedTool{name: "pay", logger: logger, keyArgument: "idempotency_key"}
 }
 
 func describeAnswer(a answer) string {

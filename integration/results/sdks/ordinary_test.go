@@ -46,7 +46,7 @@ func TestOrdinaryRowsAndMessagesNeedNoOption(t *testing.T) {
 		Total decimal.Decimal
 		Memo  sql.NullString
 	}
-	wantUsable(t, &gormOrder{Model: gorm.Model{ID: 7, CreatedAt: time.Now()}, Total: decimal.New(40, 2), Memo: sql.NullString{Valid: true}})
+	wantUsable(t, &gormOrder{ID: 7, CreatedAt: time.Now(), Total: decimal.New(40, 2), Memo: sql.NullString{Valid: true}})
 
 	type sqlcOrder struct {
 		ID     pgtype.UUID

@@ -183,8 +183,7 @@ func (g maker) fill(v reflect.Value, depth int) {
 			}
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			f := v.Field(i)
+		for _, f := range v.Fields() {
 			g.fill(f, depth)
 		}
 	default:

@@ -114,8 +114,7 @@ func qualifiedTypeName(t reflect.Type) string {
 
 func structName(t reflect.Type) string {
 	fields := make([]string, 0, t.NumField())
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		field := qualifiedTypeName(f.Type)
 		if !f.Anonymous {
 			field = f.Name + " " + field

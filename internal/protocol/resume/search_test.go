@@ -38,8 +38,8 @@ func (b *backlog) add(scope, kind string, n int, ago, step time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range n {
-		k := driver.UnfinishedKey{DueAt: time.Now().Add(time.Duration(i)*step - ago)}
-		k.Key = driver.Key{Scope: scope, ID: fmt.Sprint(kind, " ", i)}
+		k := driver.UnfinishedKey{DueAt: time.Now().Add(time.Duration(i)*step - ago),
+			Key: driver.Key{Scope: scope, ID: fmt.Sprint(kind, " ", i)}}
 		if kind == "newer" {
 			k.Format = engine.RecordFormat + 1
 		}

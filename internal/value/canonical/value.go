@@ -23,7 +23,7 @@ type indexedDocument struct {
 
 // Index returns the outermost value of doc. ok is false if doc isn't valid JSON.
 func Index(doc []byte) (root Value, ok bool) {
-	d := &indexedDocument{writer: writer{doc: doc}}
+	d := &indexedDocument{doc: doc}
 	if !json.Valid(doc) || !d.measure(math.MaxInt) {
 		return Value{}, false
 	}

@@ -30,7 +30,7 @@ func (describingProtocol) Error(s *statuspb.Status) error {
 }
 
 func interceptorWithLogger(logger *slog.Logger) *Interceptor[any, any] {
-	return &Interceptor[any, any]{Config: Config[any]{Logger: logger}, publicPackage: "idemgrpc", protocol: describingProtocol{}}
+	return &Interceptor[any, any]{Logger: logger, publicPackage: "idemgrpc", protocol: describingProtocol{}}
 }
 
 func TestEveryReasonHasItsRecordedResponse(t *testing.T) {

@@ -20,7 +20,7 @@ func TestSilentSocketIsClosedOnceItsStatementIsNoLongerRunning(t *testing.T) {
 	s := &fakeServer{t: t}
 	s.set(serverState{sessions: func(sample int64) []Session { return []Session{{SameUser: true, Idle: sample > 2}} }})
 	config := s.config(1)
-	config.Dialer = &sqldial.Dialer{Connector: s, Watched: sockets.Watched{Sockets: new(sockets.Set), AskAfter: time.Millisecond, Timeout: time.Hour}}
+	config.Dialer = &sqldial.Dialer{Connector: s, Sockets: new(sockets.Set), AskAfter: time.Millisecond, Timeout: time.Hour}
 	NewPool(config)
 
 	socket, err := config.Dialer.Sockets.Dial(t.Context(), "tcp", listener.Addr().String(), time.Minute)

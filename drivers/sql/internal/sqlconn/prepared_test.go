@@ -81,7 +81,7 @@ func TestStoreKnowsWhatToCloseToInterruptEachClient(t *testing.T) {
 	testenv.Must(t, err)
 	defer listener.Close()
 
-	config := &Config{Dialer: &sqldial.Dialer{Watched: sockets.Watched{Sockets: new(sockets.Set)}}}
+	config := &Config{Dialer: &sqldial.Dialer{Sockets: new(sockets.Set)}}
 	var socket net.Conn
 	dialed, err := sockets.Handshake(config.Dialer.Sockets, time.Minute, func(dial sockets.DialFunc) (_ *fakeConn, err error) {
 		socket, err = dial(t.Context(), "tcp", listener.Addr().String())

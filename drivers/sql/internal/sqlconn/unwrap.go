@@ -27,8 +27,7 @@ func Unwrap(conn any) sqldriver.Conn {
 		copied.Set(wrapper)
 		wrapper = copied
 	}
-	for i := range wrapper.NumField() {
-		field := wrapper.Field(i)
+	for _, field := range wrapper.Fields() {
 		canHold := field.Kind() == reflect.Interface || field.Type().Implements(reflect.TypeFor[sqldriver.Conn]())
 		if !canHold || field.IsZero() {
 			continue

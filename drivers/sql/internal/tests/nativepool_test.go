@@ -39,7 +39,7 @@ func (c lentConn) Begin(ctx context.Context, o *sql.TxOptions) (nativesql.Tx, er
 	if err != nil {
 		return nil, err
 	}
-	return &pipeliningTx{StandardTx: sqlconn.StandardTx{Tx: tx}}, nil
+	return &pipeliningTx{Tx: tx}, nil
 }
 
 func (c lentConn) Exec(ctx context.Context, text string, args ...any) (sql.Result, error) {

@@ -17,8 +17,8 @@ func TestOperatorIsWarnedOnlyOfTheRisksOfTheirFinding(t *testing.T) {
 	testenv.Must(t, err)
 	failure, notRun := admin.FoundFailure("declined"), admin.FoundNotRun()
 	steps := []driver.Step{{Name: "reserve"}}
-	job := admin.Record{Status: admin.Succeeded}
-	job.Scopes = []string{"announce", "idem.Later"}
+	job := admin.Record{Status: admin.Succeeded,
+		Scopes: []string{"announce", "idem.Later"}}
 
 	for name, c := range map[string]struct {
 		record       admin.Record
