@@ -129,7 +129,8 @@ func holdsPointer(t reflect.Type) bool {
 	case reflect.Array:
 		return holdsPointer(t.Elem())
 	case reflect.Struct:
-		for f := range t.Fields() {
+		for i := range t.NumField() {
+			f := t.Field(i)
 			if t != timeType && f.IsExported() && holdsPointer(f.Type) {
 				return true
 			}
@@ -154,7 +155,8 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 	case !shape.Promoted(t, w.method(out, true)):
 		return nil
 	}
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		if name, _ := w.tag(f); stores(f, name) && !shape.Provides(f, w.method(out, true)) && f.Type.Size() > 0 && !shape.NoData(f.Type) {
 			return refuse(t, "give the embedded field a name, because its method encodes the whole struct and omits "+f.Name)
 		}
@@ -242,7 +244,8 @@ func (w *walk) names(f storedField) []string {
 
 // onlyEmpty reports whether a struct contains nothing but embedded structs that are empty.
 func onlyEmpty(t reflect.Type) bool {
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		if !f.Anonymous || f.Type.Kind() != reflect.Struct || !onlyEmpty(f.Type) {
 			return false
 		}

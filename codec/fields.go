@@ -21,7 +21,8 @@ func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 	var found []storedField
 	inner := map[int][]storedField{} // the fields of each embedded struct, by the index of the struct
 	count := map[string]int{}
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		name, options := tag(f)
 		if !stores(f, name) {
 			continue
@@ -35,7 +36,8 @@ func storedFields(t reflect.Type, tag tagFunc, fs forms) []storedField {
 		}
 		count[storedName(f, name)]++
 	}
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		name, _ := tag(f)
 		if !stores(f, name) {
 			continue

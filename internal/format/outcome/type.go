@@ -114,7 +114,8 @@ func qualifiedTypeName(t reflect.Type) string {
 
 func structName(t reflect.Type) string {
 	fields := make([]string, 0, t.NumField())
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		field := qualifiedTypeName(f.Type)
 		if !f.Anonymous {
 			field = f.Name + " " + field

@@ -27,7 +27,8 @@ func Unwrap(conn any) sqldriver.Conn {
 		copied.Set(wrapper)
 		wrapper = copied
 	}
-	for _, field := range wrapper.Fields() {
+	for i := range wrapper.NumField() {
+		field := wrapper.Field(i)
 		canHold := field.Kind() == reflect.Interface || field.Type().Implements(reflect.TypeFor[sqldriver.Conn]())
 		if !canHold || field.IsZero() {
 			continue

@@ -169,6 +169,7 @@ type nativePoolOption struct {
 
 func (o nativePoolOption) NativePool() nativesql.Pool { return o.pool }
 
+// withNativePool has to embed a real option, so it repeats one that every test store has.
 func withNativePool(pool nativesql.Pool) idemsql.Option {
-	return nativePoolOption{Option: idemsql.WithSweep(idemsql.DefaultSweep), pool: pool}
+	return nativePoolOption{Option: idemsql.WithSweep(0), pool: pool}
 }
