@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	stduuid "uuid"
 
 	"github.com/google/uuid"
 	"github.com/shopspring/decimal"
@@ -50,13 +51,6 @@ func simulatedPrice[T any](amount T) func(*idemtest.Process) idemtest.Call {
 	}
 }
 
-// textUUID has no binary form, like the UUID in Go 1.27's standard library, which older versions
-// can't import.
-type textUUID [16]byte
-
-func (u *textUUID) MarshalText() ([]byte, error)    { return uuid.UUID(*u).MarshalText() }
-func (u *textUUID) UnmarshalText(text []byte) error { return (*uuid.UUID)(u).UnmarshalText(text) }
-
 func TestEarlierVersionsJudgeChangesToOtherLibrariesTypes(t *testing.T) {
 	t.Parallel()
 	const oldMethod, newMethod = testpb.TestService_UnaryCall_FullMethodName, testpb.TestService_CacheableUnaryCall_FullMethodName
@@ -68,7 +62,7 @@ func TestEarlierVersionsJudgeChangesToOtherLibrariesTypes(t *testing.T) {
 		"decimal":     simulatedPrice(decimal.RequireFromString("9.5")),
 		"UUID":        simulatedPrice(uuid.NameSpaceURL),
 		"UUID string": simulatedPrice(uuid.NameSpaceURL.String()),
-		"text UUID":   simulatedPrice(textUUID(uuid.NameSpaceURL)),
+		"text UUID":   simulatedPrice(stduuid.UUID(uuid.NameSpaceURL)),
 	}
 
 	// A harmful change fails its test, so each version runs in a child process.

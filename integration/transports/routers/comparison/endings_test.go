@@ -87,8 +87,8 @@ func chiWith(timeout func(http.Handler) http.Handler) func(*testing.T, *timeouts
 	}
 }
 
-// ginWithWaitingTimeout imitates version 1.2 of gin-contrib's timeout, which needs a newer Go than
-// the workspace. Unlike [ginTimeout], it waits for the handler after it responds.
+// ginWithWaitingTimeout imitates version 1.2 of gin-contrib's timeout, but expires when the test
+// says so. Unlike [ginTimeout], it waits for the handler after it responds.
 func ginWithWaitingTimeout(t *testing.T, p *timeouts.Payment) string {
 	t.Helper()
 	timeout := func(c *gin.Context) {
