@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/protobuf
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108085740-53efb8dc7f52
+	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
 	google.golang.org/protobuf v1.36.12
 )
 

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20270108085740-53efb8dc7f52
+	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
 )
 
 require (
