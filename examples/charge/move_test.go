@@ -148,7 +148,11 @@ func inMove(t *testing.T, hasJob bool, test func(*move)) {
 		m.before = releaseBeforeTheMove(t, &shop{db: m.db, provider: m.bank.charge}, store, hasJob)
 		m.after = releaseWithBothRecipes(&shop{db: m.db, provider: m.bank.charge}, store, hasJob)
 		test(m)
-		synctest.Wait()
+
+		// synctest.Wait would return while a job sleeps until SQLite's lock is free.
+		for _, r := range []release{m.before, m.after} {
+			testenv.Must(t, r.payments.Drain(t.Context()))
+		}
 	})
 }
 
