@@ -21,6 +21,7 @@ type LastError struct {
 	Fence   int64
 	Attempt int
 	Lease   time.Duration
+	Window  time.Duration // the rerun window, or 0
 	Life    time.Duration // how long to keep the error
 }
 
@@ -41,7 +42,7 @@ func (l LastError) Store(ctx context.Context, e *engine.Engine, d driver.Driver,
 	// If encoding fails, the failure is stored without its text.
 	last.Failure, _, _ = format.Failure(engine.LastFailureKey(l.Job.Key), c, l.Err, false)
 	if l.Attempt > l.Job.Attempt {
-		last.Pause = ScheduledPause(l.Lease, l.Attempt)
+		last.Pause = pauseBeforeLastRun(ScheduledPause(l.Lease, l.Attempt), l.Job.Age, l.Window)
 	}
 	return e.WriteLastFailure(ctx, l.Job.Key, &last, l.Life)
 }
