@@ -97,6 +97,8 @@ func wrapAsInReadme(
 	}
 	provider := cards.Charge
 	charge := func(ctx context.Context, order Order) (Receipt, error) {
+		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+		defer cancel()
 		attempt, _ := idem.FromContext(ctx)
 		return provider(ctx, attempt.StepKey("provider"), order)
 	}

@@ -68,7 +68,7 @@ type EvalFunc func(tb testing.TB, script string, keys []string, arg string)
 
 // Add gives the case of tb a clock for the keys with the prefix, whose only colon is its last
 // character.
-func (r *Redis) Add(tb testing.TB, prefix string, eval EvalFunc) {
+func (r *Redis) Add(tb testing.TB, prefix string, eval EvalFunc) *Clock {
 	store := &redisStore{clock: r.New(tb), keys: make(map[string]bool)}
 	store.clock.moved = func(tb testing.TB, by time.Duration) {
 		store.mu.Lock()
@@ -78,6 +78,7 @@ func (r *Redis) Add(tb testing.TB, prefix string, eval EvalFunc) {
 	}
 	r.stores.Store(prefix, store)
 	tb.Cleanup(func() { r.stores.Delete(prefix) })
+	return store.clock
 }
 
 // DialFunc opens a connection.

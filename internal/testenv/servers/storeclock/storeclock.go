@@ -47,6 +47,19 @@ func (cs *Clocks) Advance(tb testing.TB, d time.Duration) {
 	if !ok {
 		tb.Fatalf("storeclock: %s has no clock: create one in Harness.Open", tb.Name())
 	}
+	c.advance(tb, d)
+}
+
+// CatchUp moves the clock forward to the given time, unless it's already past that time.
+func (c *Clock) CatchUp(tb testing.TB, to time.Time) {
+	tb.Helper()
+	if behind := time.Until(to) - c.ahead(); behind > 0 {
+		c.advance(tb, behind)
+	}
+}
+
+func (c *Clock) advance(tb testing.TB, d time.Duration) {
+	tb.Helper()
 	by := (d + time.Millisecond - 1).Truncate(time.Millisecond)
 	c.aheadMillis.Add(by.Milliseconds())
 	if c.moved != nil {

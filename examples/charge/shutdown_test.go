@@ -1,0 +1,107 @@
+package main
+
+// This test checks the example itself, so leave it out of your copy.
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"runtime"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/suites/crowd"
+)
+
+const (
+	stoppedServer testenv.Child[string] = "IDEM_TEST_CHARGE_SHUTDOWN" // its task is the database's URL
+
+	ordersAtShutdown = 20
+)
+
+// watchedListener reports when its server begins to shut down.
+type watchedListener struct {
+	net.Listener
+
+	onClose func()
+}
+
+func (l watchedListener) Close() error {
+	l.onClose()
+	return l.Listener.Close()
+}
+
+// serveUntilStopped prints its address, and then a line for each request to the provider, which doesn't
+// respond until the server is shutting down.
+func serveUntilStopped(url string) error {
+	ctx := context.Background()
+	db := must(sql.Open("pgx", url))
+	db.SetMaxOpenConns(10)
+	listener := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))
+	fmt.Println(listener.Addr())
+
+	stopping, stop := context.WithCancel(ctx)
+	s := &shop{db: db, provider: func(ctx context.Context, key string, order Order) (Receipt, error) {
+		fmt.Println(order.ID)
+		<-stopping.Done()
+		return chargeInTable(ctx, db, key, order)
+	}}
+	return s.serve(ctx, watchedListener{listener, stop})
+}
+
+func TestServerFinishesItsPaymentsAfterSIGTERM(t *testing.T) {
+	t.Parallel()
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has no SIGTERM")
+	}
+	db := crowd.Postgres(t, killSchema)
+	var searchPath string
+	testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT current_schema()").Scan(&searchPath))
+
+	server := stoppedServer.Command(t, testenv.Backend(t, testenv.Postgres)+"&search_path="+searchPath)
+	server.Stderr = os.Stderr
+	lines := bufio.NewScanner(must(server.StdoutPipe()))
+	testenv.Must(t, server.Start())
+	nextLine := func() string {
+		if !lines.Scan() {
+			t.Fatalf("the server ended early: %v", server.Wait())
+		}
+		return lines.Text()
+	}
+	address := nextLine()
+
+	var clients sync.WaitGroup
+	for i := range ordersAtShutdown {
+		clients.Go(func() {
+			r := must(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+address+"/orders/"+strconv.Itoa(i+1)+"/pay", http.NoBody))
+			r.Header.Set("X-Customer", "ann")
+			response, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Errorf("order %d: %v", i+1, err)
+				return
+			}
+			defer response.Body.Close()
+			if response.StatusCode != http.StatusOK {
+				t.Errorf("order %d: got %s, want 200 OK", i+1, response.Status)
+			}
+		})
+	}
+	for range ordersAtShutdown {
+		nextLine()
+	}
+	testenv.Must(t, server.Process.Signal(syscall.SIGTERM))
+	clients.Wait()
+
+	if err := server.Wait(); err != nil {
+		t.Errorf("the server exited with %v, want status 0", err)
+	}
+	crowd.WantNumber(t, db, "SELECT count(*) FROM charges", ordersAtShutdown)
+	crowd.WantNumber(t, db, "SELECT count(*) FROM orders WHERE paid", ordersAtShutdown)
+}
