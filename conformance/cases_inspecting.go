@@ -55,6 +55,17 @@ var inspectingCases = []testCase{
 		needs{declaresLeases, isLister}, listsByID,
 	},
 	{
+		"inspecting/lists-unfinished-keys",
+		"With ListParams.Unfinished, List may return extra records, but never omits one that has an Input and isn't uncertain, whether " +
+			"it's running, due, or postponed.",
+		needs{declaresAtLeastOnce, isResumer, isLister}, listsUnfinishedKeys,
+	},
+	{
+		"inspecting/skips-only-steps-of-calls",
+		"With ListParams.SkipSteps, List may omit the steps of calls, but not a job's steps or any record whose scope only resembles a step's.",
+		needs{declaresLeases, isLister}, listSkipsOnlyStepsOfCalls,
+	},
+	{
 		"inspecting/limit-is-above-zero",
 		"List returns ErrInvalid if Limit is less than 1.",
 		needs{isLister}, listLimitIsChecked,
@@ -305,6 +316,60 @@ func listsByState(s *suite) {
 	for k, state := range want {
 		if state == driver.StateUncertain && got[k] != state {
 			s.Errorf("List with SkipCompleted and %v returned %v, want also %v", state, got, k)
+		}
+	}
+}
+
+func listsUnfinishedKeys(s *suite) {
+	const keysOfEachKind = 7 // so that some share a page, or a part of a driver's index
+	var want []driver.Key
+	for i := range keysOfEachKind {
+		running := resumableClaim(fmt.Sprint("running ", i), time.Hour)
+		released := resumableClaim(fmt.Sprint("released ", i), time.Hour)
+		lapsed := resumableClaim(fmt.Sprint("lapsed ", i), time.Millisecond)
+		lapsed.Key.Scope += " of another function"
+		for _, p := range []driver.ClaimParams{running, released, lapsed} {
+			s.wantGranted(p)
+			want = append(want, p.Key)
+		}
+		s.releaseWithUnfinished(released, true)
+	}
+	s.waitForExpiry(time.Millisecond)
+	resumer, _ := driver.As[driver.Resumer](s.d)
+	for _, k := range s.listUnfinished() {
+		p := driver.PostponeParams{Key: k.Key, Fence: k.Fence, For: time.Hour, Format: k.Format}
+		if _, err := resumer.Postpone(s.ctx, p); err != nil {
+			s.Fatalf("Postpone returned %v", err)
+		}
+	}
+
+	for _, limit := range []int{1, 100} {
+		s.wantListed("Unfinished", driver.ListParams{Unfinished: true, Limit: limit}, want)
+	}
+}
+
+func listSkipsOnlyStepsOfCalls(s *suite) {
+	const steps = "3:pay,0:,"
+	var want []driver.Key
+	for _, scope := range []string{"3:pay,", steps, steps + "\x00", "3:pay,4:a,0:,", "3:pay,4:mail,10:idem.Later,0:,", "pay", "pay,0:,"} {
+		for i := range 3 {
+			p := s.claimParams()
+			p.Key = driver.Key{Scope: scope, ID: fmt.Sprint("key ", i)}
+			s.wantGranted(p)
+			if scope != steps {
+				want = append(want, p.Key)
+			}
+		}
+	}
+	s.wantListed("SkipSteps", driver.ListParams{SkipSteps: true, Limit: 2}, want)
+}
+
+// wantListed checks that a filter, which a driver may ignore, leaves out none of the keys.
+func (s *suite) wantListed(filter string, p driver.ListParams, want []driver.Key) {
+	got := s.listStates(p)
+	for _, k := range want {
+		if _, found := got[k]; !found {
+			s.Errorf("List with %s and a Limit of %d returned %v, want also %v", filter, p.Limit, got, k)
 		}
 	}
 }

@@ -80,6 +80,16 @@ var operatingFaults = []fault{
 		}
 		return res, err
 	}},
+	{name: "omits running calls from the unfinished keys", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		res.Records = slices.DeleteFunc(res.Records, func(r driver.Record) bool { return p.Unfinished && !r.Unfinished })
+		return res, err
+	}},
+	{name: "skips every scope that ends like a step's", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
+		res, err := next(p)
+		res.Records = slices.DeleteFunc(res.Records, func(r driver.Record) bool { return p.SkipSteps && strings.HasSuffix(r.Key.Scope, ",0:,") })
+		return res, err
+	}},
 	{name: "lists an ID in only one scope", list: func(_ *mutant, p driver.ListParams, next listNext) (driver.ListResult, error) {
 		res, err := next(p)
 		if slices.ContainsFunc(res.Records, func(r driver.Record) bool { return r.Key.ID == p.ID }) {

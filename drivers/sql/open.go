@@ -84,7 +84,8 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		return nil, fmt.Errorf("idemsql: connect: %w", err)
 	}
 	t := traits.Traits{
-		LimitsRequests: true, FiltersLists: true, FiltersFailedJobs: true, Requeue: s.requeue, WhyNoExactlyOnce: d.WhyNoExactlyOnce,
+		LimitsRequests: true, FiltersLists: true, FiltersFailedJobs: true, FiltersUnfinished: true,
+		Requeue: s.requeue, WhyNoExactlyOnce: d.WhyNoExactlyOnce,
 		TenantRouting: s.db.tenantRouting, Log: s.db.log,
 	}
 	t.FirstFormat = firstFormatDetector{migrator: &s.migrator}

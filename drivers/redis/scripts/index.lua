@@ -10,6 +10,10 @@ if action == 'due' then -- ARGV[2]: the limit. ARGV[3], if given: the earliest t
   return {OK, redis.call('ZRANGEBYSCORE', KEYS[1], ARGV[3] or '-inf', string.format('%.0f', now), 'WITHSCORES', 'LIMIT', 0, ARGV[2])}
 end
 
+if action == 'all' then -- Returns every member and its time.
+  return {OK, redis.call('ZRANGEBYSCORE', KEYS[1], '-inf', '+inf', 'WITHSCORES')}
+end
+
 if action == 'find' then -- Returns the time of the member, or 0.
   return {OK, tonumber(redis.call('ZSCORE', KEYS[1], member)) or 0}
 end

@@ -1,5 +1,7 @@
 package identity
 
+import "strings"
+
 // SplitScopes splits the stored form of nested scopes into the scopes, outermost first.
 func SplitScopes(scope string) []string {
 	parts, ok := SplitParts(scope)
@@ -32,3 +34,13 @@ func MayHaveScopes(stored string) bool {
 
 // JobScopePart occurs in the stored scope of every job, and of its steps.
 var JobScopePart = "," + JoinParts(LaterScope)
+
+// HoldsStepsOfCalls reports whether [driver.ListParams.SkipSteps] applies to a stored scope. It
+// doesn't apply to a job's steps, because one of those keeps a dead letter's input.
+func HoldsStepsOfCalls(stored string) bool {
+	if !strings.HasSuffix(stored, ",0:,") || strings.Contains(stored, JobScopePart) {
+		return false
+	}
+	parts, ok := SplitParts(stored)
+	return ok && parts[len(parts)-1] == ""
+}
