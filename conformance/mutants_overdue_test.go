@@ -23,11 +23,10 @@ var overdueFaults = []fault{
 			r.LifeLeft = 0
 		}
 	}),
-	changingInspected("calls CheckWindow before it sets Unfinished", func(m *mutant, r *driver.Record) {
-		unfinished := r.Unfinished
-		r.Unfinished = false
-		r.CheckWindow(m.stored(r.Key).EndedAt, m.Now())
-		r.Unfinished = unfinished
+	changingInspected("ignores the rerun window of an unfinished key", func(_ *mutant, r *driver.Record) {
+		if r.Unfinished {
+			r.UnknownSince = time.Time{}
+		}
 	}),
 	changingInspected("doesn't tell CheckWindow when the last run ended", func(m *mutant, r *driver.Record) {
 		r.CheckWindow(time.Time{}, m.Now())
