@@ -39,7 +39,7 @@ var successMessageByAction = map[string]string{
 // read right afterward.
 func doneQuery(f changeForm, before, after *admin.Record) string {
 	message := f.Action
-	if f.Action == actionNotRun && before.HasProgress() {
+	if (f.Action == actionNotRun || f.Action == actionContinue) && before.HasProgress() {
 		message = continuedMessageKey
 		if before.NeedsClient() {
 			message = needsClientMessageKey

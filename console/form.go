@@ -15,6 +15,7 @@ const (
 	actionFailed        = "failed"
 	actionResponse      = "response"
 	actionNotRun        = "not-run"
+	actionContinue      = "continue"
 	actionStepSucceeded = "step-succeeded"
 	actionStepFailed    = "step-failed"
 	actionForget        = "forget"
@@ -24,19 +25,20 @@ const (
 
 // changeForm is what a user fills in to change a record.
 type changeForm struct {
-	Action              string
-	Result              string // the function's or step's result as JSON
-	Failure             string // the function's or step's error message
-	Code, Headers, Body string // the status, header lines and body of the HTTP response, for actionResponse
-	Step, Sentinel      string // the step's name, and its error's, for actionStepSucceeded and actionStepFailed
-	Why                 string
-	Fence               int64 // the record's fence when the user saw it
-	Status              admin.Status
-	Revision            string // see [admin.Record]
-	Replace             bool   // the user replaces an outcome that the record or step already has
-	Override            bool   // the user insists on an outcome that looks wrong
-	SkipSteps           bool   // the user insists on ending a call whose step can be settled
-	Unsent              bool   // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
+	Action                 string
+	Result                 string // the function's or step's result as JSON
+	Failure                string // the function's or step's error message
+	Code, Headers, Body    string // the status, header lines and body of the HTTP response, for actionResponse
+	ErrorName, ErrorFields string // the registered error of a failure, and its value as JSON
+	Step                   string // the step's name, for actionStepSucceeded and actionStepFailed
+	Why                    string
+	Fence                  int64 // the record's fence when the user saw it
+	Status                 admin.Status
+	Revision               string // see [admin.Record]
+	Replace                bool   // the user replaces an outcome that the record or step already has
+	Override               bool   // the user insists on an outcome that looks wrong
+	SkipSteps              bool   // the user insists on ending a call whose step can be settled
+	Unsent                 bool   // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
 }
 
 func readForm(r *http.Request) changeForm {
@@ -47,7 +49,7 @@ func readForm(r *http.Request) changeForm {
 	return changeForm{
 		Action: text("action"), Result: text("result"), Failure: text("failure"), Why: text("why"),
 		Code: text("code"), Headers: text("headers"), Body: strings.ReplaceAll(r.PostForm.Get("body"), "\r\n", "\n"),
-		Step: r.PostForm.Get("step"), Sentinel: text("sentinel"),
+		Step: r.PostForm.Get("step"), ErrorName: text("error"), ErrorFields: text("fields"),
 		Fence: fence, Status: admin.Status(text("status")), Revision: text("revision"),
 		Replace: text("replace") != "", Override: text("override") != "", Unsent: text("unsent") != "",
 		SkipSteps: text("skip") != "",
@@ -100,6 +102,9 @@ func (f changeForm) toCallFinding() (admin.Finding, error) {
 		return admin.FoundSuccess([]byte(f.Result))
 	case f.Action == actionFailed && f.Failure == "":
 		return admin.Finding{}, errNoMessage
+	case f.Action == actionFailed && f.ErrorName+f.ErrorFields != "":
+		decline, err := f.toDecline()
+		return decline.OfCall(), err
 	case f.Action == actionFailed:
 		return admin.FoundFailure(f.Failure), nil
 	case f.Action == actionResponse:
@@ -110,18 +115,24 @@ func (f changeForm) toCallFinding() (admin.Finding, error) {
 		return admin.FoundResponse(status, strings.Split(f.Headers, "\n"), []byte(f.Body))
 	case f.Action == actionNotRun:
 		return admin.FoundNotRun(), nil
+	case f.Action == actionContinue:
+		return admin.FoundSettled(), nil
 	}
 	return admin.Finding{}, errors.New("choose what happened to this call before you submit the form")
 }
 
 func (f changeForm) toStepFinding() (admin.StepFinding, error) {
-	switch {
-	case f.Action == actionStepSucceeded:
+	if f.Action == actionStepSucceeded {
 		return admin.FoundStepSuccess(f.Step, []byte(f.Result))
-	case f.Sentinel == "":
-		return admin.StepFinding{}, errors.New("enter the name that your program gives the error in idem.ReplayableSentinel")
-	case f.Failure == "":
-		return admin.StepFinding{}, errNoMessage
 	}
-	return admin.FoundStepFailure(f.Step, f.Sentinel, f.Failure), nil
+	decline, err := f.toDecline()
+	return decline.OfStep(f.Step), err
+}
+
+func (f changeForm) toDecline() (admin.Decline, error) {
+	decline, err := admin.NewDecline(f.ErrorName, f.Failure, []byte(f.ErrorFields))
+	if err == nil && f.Failure == "" {
+		err = errNoMessage
+	}
+	return decline, err
 }

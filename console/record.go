@@ -44,6 +44,11 @@ func (d recordData) IsSaga() bool {
 	return d.Record.Status != admin.Waiting && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
 }
 
+// IsSettled reports whether every step that began is known to have an outcome.
+func (d recordData) IsSettled() bool {
+	return d.SearchedSteps && d.Record.CheckSettled(d.Interrupted) == nil
+}
+
 // StepToSettle names the step whose outcome the user can record or correct, or returns "".
 func (d recordData) StepToSettle() string {
 	switch {

@@ -71,7 +71,7 @@ func TestOutcomeOfAWholeResumableCallIsRefusedWithTheCommandsThatRemain(t *testi
 
 		s.change("resolve k --succeeded 500").wants(exitFailed, `--step "pay" --succeeded RESULT`, "--not-run", "add --skip-steps")
 		s.change("resolve k --step pay --succeeded 500").wants(exitDone)
-		s.change("resolve k --succeeded 500").wants(exitFailed, "--not-run", "no: RESULT")
+		s.change("resolve k --succeeded 500").wants(exitFailed, "--continue", "no: RESULT")
 		s.change("resolve k --succeeded 500 --skip-steps").wants(exitDone, "Outcome recorded.")
 		s.run("show k").wants(exitDone, "no: --interrupted")
 	})

@@ -67,8 +67,9 @@ func TestCommandFindsAndSettlesTheStepAtWhichASagaStopped(t *testing.T) {
 	wantChange(t, address, exitFailed, "enter true", "resolve", stoppedKey, "--step", "pay", "--succeeded", "{}")
 	wantChange(t, address, exitFailed, "without --step", "resolve", stoppedKey, "--step", "pay", "--not-run")
 	wantChange(t, address, exitFailed, `a recent result is {"ID":"tr_6"`, "resolve", stoppedKey, "--step", "pay", "--succeeded", `"tr_7"`)
+	wantChange(t, address, exitFailed, "could repeat an effect", "resolve", stoppedKey, "--continue", "--no-check")
 	wantChange(t, address, exitDone, "Step recorded", "resolve", stoppedKey, "--step", "pay", "--succeeded", paid)
-	wantChange(t, address, exitDone, "The call continues", "resolve", stoppedKey, "--not-run")
+	wantChange(t, address, exitDone, "The call continues", "resolve", stoppedKey, "--continue")
 	if got, err := retry(); err != nil || got.ID != "tr_7" {
 		t.Errorf("the retry got %+v, %v, want the recorded transfer", got, err)
 	}
@@ -77,11 +78,37 @@ func TestCommandFindsAndSettlesTheStepAtWhichASagaStopped(t *testing.T) {
 func TestStepsFailureNeedsTheNameOfItsError(t *testing.T) {
 	t.Parallel()
 	address, retry := stoppedPayout(t)
-	wantChange(t, address, exitFailed, "--error requires --step", "resolve", stoppedKey, "--failed", "closed", "--error", "declined")
+	wantChange(t, address, exitFailed, "add --skip-steps", "resolve", stoppedKey, "--failed", "closed", "--error", "declined")
 	wantChange(t, address, exitFailed, "together", "resolve", stoppedKey, "--step", "pay", "--failed", "closed")
 	wantChange(t, address, exitDone, "Step recorded", "resolve", stoppedKey, "--step", "pay", "--failed", "closed", "--error", "declined")
 	if _, err := retry(); !errors.Is(err, errBankDeclined) {
 		t.Errorf("the retry got %v, want the registered error", err)
+	}
+}
+
+type bankError struct{ Code string }
+
+func (e *bankError) Error() string { return e.Code }
+
+func TestCommandRecordsATypedDeclineForAWholeCall(t *testing.T) {
+	t.Parallel()
+	address := newFile(t)
+	op, err := idem.New("transfers", open(t, address), idem.AtMostOnce, idem.Replayable[*bankError]("declined"))
+	testenv.Must(t, err)
+	transfer := func(key string, answer error) error {
+		return idem.Do(t.Context(), key, func(context.Context) error { return answer }, idem.On(op))
+	}
+	_, _ = transfer("other", &bankError{"frozen"}), transfer("k", context.DeadlineExceeded)
+
+	wantChange(t, address, exitUsage, "requires --failed", "resolve", "k", "--not-run", "--error", "declined")
+	wantChange(t, address, exitUsage, "requires --error", "resolve", "k", "--failed", "no", "--error-json", "{}")
+	wantChange(t, address, exitFailed, "with --error-json", "resolve", "k", "--failed", "no", "--error", "declined")
+	wantChange(t, address, exitDone, "Outcome recorded", "resolve", "k", "--failed", "no", "--error", "declined", "--error-json", `{"Code":"closed"}`)
+	if got, ok := errors.AsType[*bankError](transfer("k", nil)); !ok || got.Code != "closed" {
+		t.Errorf("the retry got %v, want the recorded decline", got)
+	}
+	if shown := command(t, "show", "k", "--store", address); !strings.Contains(shown.stdout, `{"Code":"closed"}`) {
+		t.Errorf("got %+v, want the error's fields", shown)
 	}
 }
 

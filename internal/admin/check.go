@@ -37,26 +37,35 @@ const (
 const noResultTypeName = "struct{}"
 
 // Check keeps an operator from entering a result that callers can't use, and returns the samples
-// that it judged by. r comes from [Store.Show]. The error wraps [ErrWrongKind] or [ErrDoubtful], or
-// is the store's.
+// that it judged by. r comes from [Store.Show]. The error wraps [ErrWrongKind], [ErrDoubtful], or
+// [ErrRepeatedField], or is the store's.
 func (s *Store) Check(ctx context.Context, r *Record, f Finding) (Samples, error) {
 	isJob := r.Function() != ""
 	switch {
 	case f.isResponse && (isJob || r.Input != nil): // only a wrapped function stores its input
 		return Samples{}, errNotARequest
-	case f.result == nil, f.unchecked && (isJob || f.isResponse || isNull(f.result)):
+	case f.decline != nil:
+		return s.checkDecline(ctx, r, "", f.decline, f.unchecked)
+	case f.result == nil, f.unchecked && (isJob || isNull(f.result)):
 		return Samples{}, nil
 	case isJob:
 		return Samples{}, Samples{encrypted: r.isEncrypted}.checkPlaintext(f.result)
 	}
 
 	samples, err := s.SampleResults(ctx, r)
+	if !f.isResponse {
+		if err := checkNoCaseTwins(f.result, samples.all()); err != nil {
+			return samples, err
+		}
+	}
 	switch {
+	case f.unchecked && (f.isResponse || samples.IsRequest(r)):
+		return samples.withResponseWaived(r, f.result)
 	case f.unchecked:
 		return samples.withTypesOf(f.result, false), nil
 	case err != nil:
 	case samples.IsRequest(r):
-		err = checkIsResponse(f.result)
+		samples.compared, err = samples.checkIsResponse(f.result)
 	case f.isResponse && (len(samples.results) > 0 || !r.hasScopes()):
 		err = errNotARequest
 	case f.isResponse:
@@ -86,16 +95,28 @@ func (s *Store) IsRequest(ctx context.Context, r *Record) bool {
 	return samples.IsRequest(r)
 }
 
-func checkIsResponse(result []byte) error {
+func (s Samples) checkIsResponse(result []byte) (recent *Outcome, _ error) {
 	var res response
 	const advice = "enter the response's status, headers, and body"
 	if outcome.DecodeFromOperator(result, &res) != nil { // omit the error, which would name this package's types
-		return fmt.Errorf("%w because the key belongs to an HTTP request; %s", ErrWrongKind, advice)
+		return nil, fmt.Errorf("%w because the key belongs to an HTTP request; %s", ErrWrongKind, advice)
 	}
 	if err := res.check(); err != nil {
-		return fmt.Errorf("%w because the key belongs to an HTTP request (%w); %s", ErrWrongKind, err, advice)
+		return nil, fmt.Errorf("%w because the key belongs to an HTTP request (%w); %s", ErrWrongKind, err, advice)
 	}
-	return nil
+	return s.checkResponse(&res)
+}
+
+// withResponseWaived is for a response with an override.
+func (s Samples) withResponseWaived(r *Record, result []byte) (_ Samples, err error) {
+	s.compared, err = s.checkIsResponse(result)
+	switch {
+	case errors.Is(err, ErrRepeatedField):
+		return s, err
+	case errors.Is(err, ErrDoubtful) && s.IsRequest(r):
+		s.waived = err
+	}
+	return s, nil
 }
 
 // withTypesOf is for a result with an override, which still takes whatever types the samples show.
@@ -133,7 +154,7 @@ func (s Samples) checkShape(result []byte, isStep bool) (typed []byte, _ error) 
 		case differences == nil && isEmptyResult(result):
 			return converted, errEmptyResult
 		case differences == nil:
-			return converted, nil
+			return converted, checkFilled(result, s.all(), o.Type)
 		case closest == nil, converted != nil && (typed == nil || len(differences) < len(closest)):
 			typed, closest = converted, differences
 		}

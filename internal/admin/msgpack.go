@@ -54,10 +54,17 @@ func pathKey(path []string) string { return identity.JoinParts(path...) }
 // typesIn returns nil unless the stored result is in MessagePack.
 func typesIn(stored []byte) storedTypes {
 	o, err := parseOutcome(stored)
-	if err != nil || o.Codec != "msgpack" {
+	if err != nil {
 		return nil
 	}
-	t := newMsgpackToJSON(o.Payload)
+	return typesInPayload(o.Codec, o.Payload)
+}
+
+func typesInPayload(codecName string, payload []byte) storedTypes {
+	if codecName != "msgpack" {
+		return nil
+	}
+	t := newMsgpackToJSON(payload)
 	t.types = storedTypes{}
 	_ = t.writeValue() // a result that can't be shown isn't compared either
 	return t.types

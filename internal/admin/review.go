@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/format/outcome"
@@ -30,6 +32,11 @@ func (r *Review[F]) WaivedWarning() string {
 	return "You overrode this check: " + Printable(r.Waived.Error()) + "."
 }
 
+// AllWarnings joins [Review.WaivedWarning] and Warnings.
+func (r *Review[F]) AllWarnings() string {
+	return strings.TrimSpace(r.WaivedWarning() + " " + strings.Join(r.Warnings, " "))
+}
+
 // Audience says whether anyone sees a [Review] before its finding is recorded.
 type Audience bool
 
@@ -40,10 +47,16 @@ const (
 )
 
 // Review makes all the checks that precede [Store.Resolve] and [Store.Correct]. r comes from
-// [Store.Show]. The error wraps [ErrCommitted], [ErrWrongKind], or [ErrDoubtful], or is the store's.
+// [Store.Show]. The error wraps [ErrCommitted], [ErrUnsettled], [ErrNotUnknown], or an error of
+// [Store.Check].
 func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audience) (review Review[Finding], err error) {
 	if f.action == driver.ResolveNotRun && r.Committed() { // package resolve refuses it too, but only after the prompt
 		return review, ErrCommitted
+	}
+	if f.needsSettledSteps {
+		if err := s.checkSettled(ctx, r); err != nil {
+			return review, err
+		}
 	}
 	if f.Ends() && !f.skipsSteps && !f.isResponse {
 		if err := s.checkSkipsNoSteps(ctx, r); err != nil {
@@ -66,7 +79,7 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 		}
 	}
 	review.FailsRequest = f.isFailure && (audience == Attended || !f.unchecked) && s.IsRequest(ctx, r)
-	review.Warnings = append(review.Warnings, r.Warnings(f, review.FailsRequest)...)
+	review.Warnings = slices.Concat(review.Warnings, r.Warnings(f, review.FailsRequest), samples.warnings)
 	return review, nil
 }
 
@@ -74,7 +87,7 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) ([]string, error) {
 	var format string
 	switch {
-	case f.action == driver.ResolveNotRun && r.MayBeSaga():
+	case f.action == driver.ResolveNotRun && !f.needsSettledSteps && r.MayBeSaga():
 		format = interruptedWarningFormat
 	// A resumable call that failed in its first step may have no input, so it looks like any other call.
 	case f.Ends() && !f.isResponse && r.Status.Open() && r.NeedsClient() && len(r.Steps) == 0:
@@ -105,7 +118,7 @@ func (s *Store) ReviewStep(ctx context.Context, r *Record, f StepFinding) (Revie
 	if samples.typed != nil {
 		f.outcome = outcome.TypedFromOperator(f.result, samples.typed)
 	}
-	return Review[StepFinding]{Finding: f, Sample: samples.Recent(), Waived: samples.waived}, err
+	return Review[StepFinding]{Finding: f, Sample: samples.Recent(), Waived: samples.waived, Warnings: samples.warnings}, err
 }
 
 // SkipsStepsError is an [ErrDoubtful] for an outcome that would end a resumable call, although the

@@ -68,7 +68,7 @@ func (c *comparison) differs(got any, format string, args ...any) any {
 
 // untyped is for a part that's nil or empty in the sample, which says nothing about its type.
 func (c *comparison) untyped(at place, got any) any {
-	if hasNumber(got) {
+	if hasNumber(got) && !c.IsBody { // a body is replayed as text
 		return c.differs(got, "%s is empty in those, so the type of its numbers is unknown", at)
 	}
 	return got
@@ -175,7 +175,8 @@ func (c *comparison) convertScalar(at place, got, want any) any {
 			return c.differs(got, "%s isn't a time in the form 2006-01-02T15:04:05Z", at)
 		}
 	case json.Number:
-		wantsInteger := stored != nil && stored.Kind() != reflect.Float32 || c.types == nil && !strings.ContainsAny(fmt.Sprint(want), ".eE")
+		wantsInteger := stored != nil && stored.Kind() != reflect.Float32 ||
+			c.types == nil && !c.IsBody && !strings.ContainsAny(fmt.Sprint(want), ".eE")
 		if !wantsInteger {
 			f, err := got.Float64()
 			if err != nil {
@@ -280,7 +281,10 @@ func (c *comparison) pairFields(at place, got, want map[string]any) (enteredAs m
 	return enteredAs, unexpected
 }
 
-const zeroTime = "0001-01-01T00:00:00Z"
+const (
+	zeroTime = "0001-01-01T00:00:00Z"
+	zeroUUID = "00000000-0000-0000-0000-000000000000"
+)
 
 // isEmptyResult reports whether every value in the JSON is zero or empty.
 func isEmptyResult(result []byte) bool {
@@ -297,8 +301,10 @@ func isEmptyValue(v any) bool {
 	case json.Number:
 		f, err := v.Float64()
 		return err == nil && f == 0
+	case string:
+		return strings.TrimSpace(v) == "" || v == zeroTime || v == zeroUUID
 	}
-	return v == nil || v == false || v == "" || v == zeroTime
+	return v == nil || v == false
 }
 
 func kindOf(v any) string {

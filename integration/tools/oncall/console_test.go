@@ -257,8 +257,24 @@ func TestConsoleOffersToContinueASagaThatCrashedInItsFirstStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		crashedPage(t, func(ctx context.Context, s *service) (transfer, error) { return s.pay(ctx, "pay") }).
-			want(http.StatusOK, "<li><bdi>pay</bdi></li>", "Continue the call")
+			want(http.StatusOK, "<li><bdi>pay</bdi></li>", "If no other step took effect", "Record as not run")
 	})
+}
+
+func TestConsoleRecordsADeclineAndOnlyThenContinues(t *testing.T) {
+	t.Parallel()
+	store := stores.Memory(t)
+	s := stalled(t, store, reservePayAndBook)
+	record := openConsole(t, store).find("p7")
+	record.submit("action", "continue").want(http.StatusConflict, "could repeat an effect")
+	record.submit("action", "step-failed", "failure", "no", "error", "declined", "fields", `{"Code":1,"code":2}`).
+		want(http.StatusUnprocessableEntity, "is repeated")
+	record.submit("action", "step-failed", "failure", "no", "error", "declined", "fields", `{"Code":"closed"}`).
+		want(http.StatusOK, "No other failure").
+		submit().want(http.StatusOK, "Step recorded", "Continue the call")
+	if got := s.record().SettledStep.Outcome; got.Type != "declined" || len(got.Texts) != 1 || got.Texts[0].Text != `{"Code":"closed"}` {
+		t.Errorf("got %+v, want the error's name and fields", got)
+	}
 }
 
 func TestConsoleWarnsOfAnExpiredStepAfterOneThatWasSettled(t *testing.T) {

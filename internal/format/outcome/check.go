@@ -51,14 +51,15 @@ func (f *Format) CheckError(c codec.Codec, e *Error) error {
 	if e.Type == nil {
 		return nil
 	}
-	isLost := func(_ reflect.Type, field reflect.StructField) bool {
-		return shape.Hidden(field) && field.Type.Kind() != reflect.Func && !field.Type.Implements(reflect.TypeFor[error]())
-	}
-	if in, field, found := f.findField(c, e.Type, fieldSearch{match: isLost, skip: shape.Marshals}); found {
+	if in, field, found := f.findField(c, e.Type, fieldSearch{match: isHiddenData, skip: shape.Marshals}); found {
 		return fmt.Errorf("a replay of the registered error %v would lack %v.%s; export it, or if no replay needs it, tag it "+
 			"`msgpack:\"-\"` or pass idem.WithUncheckedType[%[2]v]() to idem.New", e.Type, in, field.Name)
 	}
 	return nil
+}
+
+func isHiddenData(_ reflect.Type, field reflect.StructField) bool {
+	return shape.Hidden(field) && field.Type.Kind() != reflect.Func && !field.Type.Implements(reflect.TypeFor[error]())
 }
 
 // fieldSearch describes a field to look for among the structs that a codec stores.

@@ -3,7 +3,6 @@ package outcome
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,14 +33,6 @@ func FailureFromOperator(text string) []byte {
 func IsEmptyJSON(value []byte) bool {
 	var members map[string]json.RawMessage
 	return string(bytes.TrimSpace(value)) == `""` || json.Unmarshal(value, &members) == nil && len(members) == 0
-}
-
-// SentinelFromOperator returns the stored form of a failure that wraps the sentinel error with the
-// given registered name.
-func SentinelFromOperator(name, text string) []byte {
-	data := envelope.AppendHeader(nil, envelope.Failure, operatorResultCodec, name, text)
-	data = append(binary.AppendUvarint(data, uint64(len(name))), name...)
-	return envelope.Close(binary.AppendUvarint(data, 0)) // see appendErrors
 }
 
 // CheckAllFieldsGiven returns an error if an operator's result leaves out a field of the struct that
@@ -112,7 +103,8 @@ func EnteredByOperator(stored []byte) bool {
 		return false
 	}
 	o, err := envelope.Parse(data)
-	return err == nil && (IsFromOperator(&o) || o.Kind == envelope.Failure && o.Codec == "")
+	_, isDecline := DeclineFields(&o)
+	return err == nil && (IsFromOperator(&o) || isDecline || o.Kind == envelope.Failure && o.Codec == "")
 }
 
 // DecodeFromOperator decodes a result that an operator has recorded into v, a pointer. It returns
