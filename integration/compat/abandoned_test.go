@@ -9,11 +9,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-// A charge that no one retried is listed only if the checkout both left it and reads it. Whichever
-// version left a key, the other must continue it within its window, and refuse it afterward.
+// Whichever version left a key, the other must continue it within its window, and list and refuse it
+// afterward.
 func TestRerunWindowHoldsForTheOtherVersionsRecords(t *testing.T) {
 	t.Parallel()
-	refused := report{Answer: "not listed; unknown, final: true"}
+	refused := report{Answer: "order-7 is listed for 720h0m0s; unknown, final: true"}
 	continued := report{Answer: `"receipt for order-7, first: true", <nil>`}
 	want := map[string]report{
 		"charge that timed out":                 refused,

@@ -9,11 +9,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-func TestLastReleaseObeysAReleasedHoldAndIgnoresATypedCopy(t *testing.T) {
+func TestLastReleaseObeysAReleasedHoldAndReadsATypedCopy(t *testing.T) {
 	t.Parallel()
 	want := map[string]report{
 		"released hold": {Answer: `"ran once more", <nil>`},
-		"typed copy":    {Answer: `"float64 500", <nil>`},
+		"typed copy":    {Answer: `"int 500", <nil>`},
 	}
 	allstores.Each(t, durableStores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
