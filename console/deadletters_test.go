@@ -103,3 +103,15 @@ func TestOnlyARetryOfAnOldDeadLetterWarnsOfARepeatedCharge(t *testing.T) {
 		confirmation("forget").want(t, map[string]bool{"Delete the record": true, "could repeat a charge": false})
 	})
 }
+
+func TestOverviewCountsADeadLetterOnceAndOffersNoRetryThatWouldSkipThemAll(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := openInProcess(t, withDeadLetters(t, "orders", "refunds"), console.WithActions(ann))
+		s.get("").want(t, map[string]bool{">2 dead letters<": true, "2 failed": false, "Retry them together": true})
+
+		time.Sleep(24 * time.Hour)
+		s.get("").want(t, map[string]bool{"Retry them together": false, "over 23 hours old": true})
+		s.get(deadLettersPage).want(t, map[string]bool{"None of these jobs can be retried together.": true})
+	})
+}

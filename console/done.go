@@ -2,7 +2,9 @@ package console
 
 import (
 	"net/url"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -15,6 +17,7 @@ const (
 	unsentJobDeletedMessageKey = "forget-unsent"
 	continuedMessageKey        = "continued"
 	needsClientMessageKey      = "needs-client"
+	callDueMessageKey          = "call-due"
 )
 
 const stepRecordedMessage = "Step recorded. If the call's outcome is unknown, it stays stopped until you continue it below."
@@ -32,6 +35,7 @@ var successMessageByAction = map[string]string{
 	continuedMessageKey:        "The call continues when Resume picks it up or a client retries. Reload this page to see how it ends.",
 	needsClientMessageKey:      admin.ClientMustRetry,
 	unsentJobDeletedMessageKey: "Deleted the job and its input. The job will never run again.",
+	callDueMessageKey:          "The call is now due and will run when Resume picks it up. Reload this page to see how it ends.",
 	actionRetry:                "The job is now due and will run when Resume picks it up.",
 }
 
@@ -44,6 +48,9 @@ func doneQuery(f changeForm, before, after *admin.Record) string {
 		if before.NeedsClient() {
 			message = needsClientMessageKey
 		}
+	}
+	if f.Action == actionRetry && before.Status == admin.Unfinished {
+		message = callDueMessageKey
 	}
 	query := url.Values{"done": {message}}
 
@@ -64,17 +71,24 @@ func doneMessage(query url.Values, r *admin.Record) string {
 	return message
 }
 
+// isExpectedRun reports whether the URL confirms a change that asked for a run, which explains why the
+// record has changed since. A run that ends with an unknown outcome still deserves an alert.
+func isExpectedRun(query url.Values, r *admin.Record) bool {
+	askedForRun := []string{actionNotRun, actionRetry, continuedMessageKey, needsClientMessageKey, callDueMessageKey}
+	return slices.Contains(askedForRun, query.Get("done")) && r.Status != admin.Unknown && query.Get("at") != stateOf(r)
+}
+
 func stateOf(r *admin.Record) string { return strconv.FormatInt(r.Fence, 10) + "." + string(r.Status) }
 
-// dueMessage reports how many jobs a bulk change made due, if the URL says that one just did. isGood
-// is false if it changed none.
-func dueMessage(query url.Values) (message string, isGood bool) {
+// dueMessage reports how many jobs or calls a bulk change made due, if the URL says that one just did.
+// noun is "Jobs" or "Calls". isGood is false if it changed none.
+func dueMessage(query url.Values, noun string) (message string, isGood bool) {
 	switch n, err := strconv.Atoi(query.Get("due")); {
 	case err != nil || n < 0:
 		return "", false
 	case n == 0:
-		return "Nothing was changed. These jobs were already retried, or can't be retried together.", false
+		return "Nothing was changed. These " + strings.ToLower(noun) + " were already retried, or can't be retried together.", false
 	default:
-		return "Jobs now due: " + humanize.Comma(int64(n)) + ". They'll run when Resume picks them up.", true
+		return noun + " now due: " + humanize.Comma(int64(n)) + ". They'll run when Resume picks them up.", true
 	}
 }

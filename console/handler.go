@@ -75,8 +75,10 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 		switch name {
 		case "change":
 			return h.handleChangeForm(r)
-		case "dead-letters":
-			return h.retryDeadLetters(r)
+		case deadLettersPage.path:
+			return h.applyBulkRetry(r, deadLettersPage)
+		case unfinishedPage.path:
+			return h.applyBulkRetry(r, unfinishedPage)
 		}
 	} else {
 		switch name {
@@ -86,8 +88,10 @@ func (h *handler) route(w http.ResponseWriter, r *http.Request, name string) (re
 			return h.list(r)
 		case "record":
 			return h.record(r)
-		case "dead-letters":
-			return h.deadLetters(r, "")
+		case deadLettersPage.path:
+			return h.showBulkRetry(r, deadLettersPage, "")
+		case unfinishedPage.path:
+			return h.showBulkRetry(r, unfinishedPage, "")
 		case "next":
 			return h.nextRecord(r)
 		case "step-key":

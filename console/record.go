@@ -98,6 +98,8 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 		if r.Method == http.MethodPost {
 			page.Problem = "Nothing was changed. " + page.Problem
 			res.status = http.StatusConflict
+		} else if isExpectedRun(query, &record) {
+			page.Problem = ""
 		}
 	}
 

@@ -15,7 +15,7 @@ import (
 type stepKey struct {
 	Purpose, Step string
 	IsOutside     bool   // the user says that the function called StepKey outside its steps
-	Key           string // empty if the user has to name a step first
+	Key           string // empty if the user has to correct the purpose or name a step first
 	Warning       string
 }
 
@@ -23,6 +23,10 @@ func (h *handler) newStepKey(ctx context.Context, r *admin.Record, query url.Val
 	k := &stepKey{Purpose: query.Get("purpose"), Step: query.Get("in-step"), IsOutside: query.Get("outside-steps") != ""}
 	if k.IsOutside {
 		k.Step = "" // the form fills it in
+	}
+	if err := admin.CheckPurpose(k.Purpose); err != nil {
+		k.Warning = errorSentence(err) + " Enter it as it is in your code. If your code really has this purpose, use idem show --purpose."
+		return k, nil
 	}
 	var steps []string
 	if k.Step != "" {

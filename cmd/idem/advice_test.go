@@ -199,7 +199,7 @@ func TestEmptyListSaysWhetherItReadTheWholeStore(t *testing.T) {
 		for i := range moreThanAPage {
 			attempt(s.t, op, strconv.Itoa(i), nil)
 		}
-		s.run("list --status failed --scan 1").wants(exitDone, "No matching records among those that were read.", "Read only")
+		s.run("list --status failed --scan 1").wants(exitDone, "Only a part of the store was searched", "Read only")
 		s.run("list --status failed").wants(exitDone, "No matching records.")
 	})
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -58,21 +59,27 @@ func (f *changeFlags) retryDeadLetters(cmd *cobra.Command, s *admin.Store, funct
 	return printJobsDue(cmd, n)
 }
 
-func printErrors(cmd *cobra.Command, letters admin.DeadLetters) {
-	groups := letters.ByError()
-	t := newTable(cmd.OutOrStdout())
-	t.AppendHeader(table.Row{"jobs", "skipped", "first failed", "last failed", "error"})
-	for _, g := range groups[:min(len(groups), maxErrorsShown)] {
-		message := fmt.Sprintf("%.*s", maxErrorLength, g.Oldest().Error)
-		t.AppendRow(table.Row{len(g), len(g.Skipped()), humanize.Time(g.Oldest().FailedAt), humanize.Time(g.Newest().FailedAt), message})
+func printErrors(cmd *cobra.Command, letters admin.FailedCalls) {
+	printErrorTable(cmd.OutOrStdout(), letters, table.Row{"jobs", "skipped", "first failed", "last failed"}, func(group admin.FailedCalls) table.Row {
+		return table.Row{len(group), len(group.Skipped()), humanize.Time(group.Oldest().FailedAt), humanize.Time(group.Newest().FailedAt)}
+	})
+}
+
+// printErrorTable prints a row for each of the calls' errors, with the message after the given columns.
+func printErrorTable(out io.Writer, calls admin.FailedCalls, header table.Row, columns func(group admin.FailedCalls) table.Row) {
+	groups := calls.ByError()
+	t := newTable(out)
+	t.AppendHeader(append(header, "error"))
+	for _, group := range groups[:min(len(groups), maxErrorsShown)] {
+		t.AppendRow(append(columns(group), fmt.Sprintf("%.*s", maxErrorLength, group.Oldest().Error)))
 	}
 	t.Render()
 	if more := len(groups) - maxErrorsShown; more > 0 {
-		_, _ = fmt.Fprintf(cmd.OutOrStdout(), "There are %d more errors. Use --error to choose by a part of the message.\n", more)
+		_, _ = fmt.Fprintf(out, "There are %d more errors. Use --error to choose by a part of the message.\n", more)
 	}
 }
 
-func printSkipped(cmd *cobra.Command, skipped admin.DeadLetters) {
+func printSkipped(cmd *cobra.Command, skipped admin.FailedCalls) {
 	for i := range skipped {
 		d := &skipped[i]
 		_, _ = fmt.Fprintf(cmd.OutOrStdout(), "Skipping %s, because %s.\n", shellQuote(hexName(d.Name).Key), d.Skip)

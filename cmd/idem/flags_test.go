@@ -23,7 +23,8 @@ func TestFlagsThatContradictEachOtherAreRefusedWithAdvice(t *testing.T) {
 		s.run("list --outside-steps --purpose payout --step pay").wants(exitFailed, "can't be combined with --step")
 
 		s.change("retry k --dead-letters").wants(exitUsage, "--dead-letters requires --operation and --function")
-		s.change("retry --operation events --function publish --error outage").wants(exitUsage, "--error requires --dead-letters")
+		s.change("retry k --error outage").wants(exitUsage, "--error requires --function")
+		s.change("retry --operation events --function publish --error outage").wants(exitNotChanged, "--error requires --dead-letters")
 		s.change(retryDeadLetters+" --error=").wants(exitUsage, "must not be blank")
 		s.change("retry --operation events --function publish").wants(exitNotChanged, "jobs are waiting", "or add --dead-letters")
 		s.change("retry k").wants(exitNotFound)

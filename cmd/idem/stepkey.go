@@ -51,7 +51,13 @@ func (f *stepKeyFlags) check() error {
 
 // checkAgainst refuses, or warns about, keys that the calls probably didn't send.
 func (f *stepKeyFlags) checkAgainst(s *admin.Store, calls ...admin.Record) error {
-	if !f.isRequested() || f.outside {
+	if !f.isRequested() {
+		return nil
+	}
+	if err := admin.CheckPurpose(f.purpose); err != nil { // a program may really use such a purpose
+		_, _ = fmt.Fprintf(f.cmd.ErrOrStderr(), "Warning: %v.\n", err)
+	}
+	if f.outside {
 		return nil
 	}
 	warning, err := s.CheckStepKeys(f.cmd.Context(), calls, f.steps)

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
@@ -56,6 +57,58 @@ func BenchmarkOverview(b *testing.B) {
 			testenv.Must(b, s.query("SELECT * FROM "+s.table+" WHERE state = 3 OR scope LIKE '%idem.Later,'"))
 		}))
 		b.ReportMetric(float64(trips), "trips")
+	})
+}
+
+// addCharges stores finished and pending payments of two steps, as examples/charge makes them. Resume
+// has tried the pending ones, so they have a last error.
+func (s *distantStore) addCharges(b *testing.B, finished, pending int) {
+	b.Helper()
+	op := stores.Operation(b, "payments", s.store, idem.AtLeastOnce, idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour))
+	var outage error
+	pay, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(ctx context.Context, key string) (string, error) {
+		receipt, err := idem.Step(ctx, "charge", func(context.Context) (string, error) { return "ch_" + key, outage })
+		if err == nil {
+			_, err = idem.Step(ctx, "save", func(context.Context) (bool, error) { return true, nil })
+		}
+		return receipt, err
+	}, idem.UntilDone())
+	testenv.Must(b, err)
+	repeat(b, finished, func(ctx context.Context) error { return testenv.ErrorOf(pay(ctx, newUUID())) })
+
+	outage = errors.New("503 Service Unavailable")
+	for range pending {
+		_, _ = pay(b.Context(), newUUID())
+	}
+	tools := admin.New(s.store, func(context.Context, admin.Change) {})
+	calls, _, err := tools.PendingCalls(b.Context(), "payments", "charge")
+	testenv.Must(b, err)
+	testenv.Must(b, testenv.ErrorOf(tools.RunPendingCalls(b.Context(), calls, admin.Reason{Who: "ann", Why: "to store their errors"})))
+	testenv.Must(b, op.ResumeOnce(b.Context()))
+	s.analyze()
+}
+
+// BenchmarkOverviewOfPayments is like BenchmarkOverview for 20,000 finished payments and 150 pending
+// ones. Its queries also fetch the pending payments and their last errors.
+func BenchmarkOverviewOfPayments(b *testing.B) {
+	onDistantServers(b, func(b *testing.B, server testenv.Name) {
+		b.Helper()
+		s := openDistantStore(b, server)
+		s.addCharges(b, 20_000, 150)
+		handler, err := console.New(s.store, console.WithResults())
+		testenv.Must(b, err)
+
+		compareTasks(b, searchRounds, unprepared(func() {
+			w := httptest.NewRecorder()
+			handler.ServeHTTP(w, httptest.NewRequestWithContext(b.Context(), http.MethodGet, "/", nil))
+			if page := w.Body.String(); !strings.Contains(page, ">150 unfinished<") || !strings.Contains(page, "150 with <bdi>“503") {
+				b.Fatalf("want 150 unfinished calls and their error in\n%s", page)
+			}
+		}), unprepared(func() {
+			testenv.Must(b, s.query("SELECT scope, state, count(*) FROM "+s.table+" GROUP BY scope, state"))
+			//nolint:unqueryvet // an operator wants the whole record
+			testenv.Must(b, s.query("SELECT * FROM "+s.table+" WHERE state <> 2 OR scope LIKE '%idem.Later,' OR id LIKE '%idem.Later,,'"))
+		}))
 	})
 }
 

@@ -38,6 +38,7 @@ type Function struct {
 	Operation, Name string
 	Oldest          driver.Key // the oldest job in Backlog
 	DeadLetters     int
+	Skipped         int           // the dead letters that a bulk retry would leave alone
 	FirstExpiry     time.Duration // until the first of the dead letters expires, or [driver.RetainForever]
 }
 
@@ -61,10 +62,13 @@ func (all jobsByOperationAndName) addIfWaiting(r *driver.Record, found *Record) 
 	}
 }
 
-func (all jobsByOperationAndName) addDeadLetter(r *driver.Record) {
-	f := all.of(NameOf(r.Key))
+func (all jobsByOperationAndName) addDeadLetter(job *listedDeadLetter) {
+	f := all.of(NameOf(job.Key))
 	f.DeadLetters++
-	f.FirstExpiry = min(f.FirstExpiry, r.LifeLeft)
+	if job.whySkipped() != "" {
+		f.Skipped++
+	}
+	f.FirstExpiry = min(f.FirstExpiry, job.LifeLeft)
 }
 
 // DeadLettersExpire reports whether any of the dead letters will be lost unless someone retries it.

@@ -1,115 +1,97 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"sync"
-	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // Overview holds the records that an operator should look at first.
 type Overview struct {
-	Counts    map[string]map[Status]int // the records that were read, by operation
+	Gaps // all false unless Partial is true
+
+	Counts    map[string]map[Status]int // the records that were found, by operation, except for dead letters
 	Urgent    []Record                  // unknown first, then stuck, unfinished, and damaged; oldest first within each group
 	Running   []Record                  // oldest first
+	Pending   []*PendingFunction        // the resumable functions with unfinished calls, sorted by name
 	Backlog   Backlog
 	Functions []*Function // the job handlers with waiting jobs or dead letters, sorted by name
-	Scanned   int         // how many records were read
+	Scanned   int         // how many records were read, apart from those that the server searched for
 	Partial   bool        // the store has more records than were read
 
 	Unknown     int            // the unknown outcomes in Urgent
 	DeadLetters map[string]int // by operation; Counts has an entry for each of those operations
 
-	// These are false if the server found all such records, even though the rest is Partial.
-	UnknownPartial, DeadLettersPartial bool
-
-	jobs jobsByOperationAndName
+	jobs    jobsByOperationAndName
+	pending pendingByOperationAndName
+	counted map[driver.Key]Status // the records that may be found twice, or turn out to be dead letters
 }
 
 // Overview counts the records and returns the ones that are unknown, stuck, unfinished, damaged, or
 // running. It reads roughly size records, or all of them if size is [ScanAll]. Beyond those, it has
-// the server search for unknown outcomes and dead letters, if the server can.
+// the server search for the records without an outcome and for dead letters, as far as the server can.
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	l, err := driverAs[driver.Lister](s, "list")
 	if err != nil {
 		return Overview{}, err
 	}
-	o := Overview{Counts: make(map[string]map[Status]int), jobs: make(jobsByOperationAndName)}
-	finder := newDeadLetterFinder("", "")
-	next, err := scanRecords(ctx, l, driver.ListParams{}, size, func(records []driver.Record) {
-		o.add(records)
-		finder.add(records)
-	})
-	if err != nil {
-		return Overview{}, err
+	o := Overview{
+		Counts: map[string]map[Status]int{}, DeadLetters: map[string]int{},
+		jobs: jobsByOperationAndName{}, pending: pendingByOperationAndName{}, counted: map[driver.Key]Status{},
 	}
-	o.Partial = next != ""
-	if o.Partial {
-		if err := s.searchRest(ctx, l, &o, finder); err != nil {
-			return Overview{}, err
-		}
+	finder := newDeadLetterFinder("", "")
+	if err := s.readOverview(ctx, l, size, &o, finder); err != nil {
+		return Overview{}, err
 	}
 	deadLetters, err := s.deadLettersIn(ctx, finder)
 	if err != nil {
 		return Overview{}, err
 	}
 
-	o.DeadLetters = make(map[string]int)
 	for i := range deadLetters {
-		job := &deadLetters[i].Record
-		o.jobs.addDeadLetter(job)
-		o.DeadLetters[operationOf(job.Key)]++
-		o.countsOf(job.Key)
+		o.addDeadLetter(&deadLetters[i])
 	}
-	o.Urgent, o.Running, o.Functions = sortByUrgency(o.Urgent), sortByUrgency(o.Running), o.jobs.sorted()
-	for i := range o.Urgent {
-		if r := &o.Urgent[i]; r.Status == Unknown {
-			o.Unknown++
-			o.countsOf(r.Stored)[Unknown]++
-		}
-	}
+	o.Urgent, o.Running = sortByUrgency(o.Urgent), sortByUrgency(o.Running)
+	o.Functions, o.Pending = o.jobs.sorted(), o.pending.sorted()
 	return o, nil
 }
 
-// searchTimeout keeps the overview of a huge store usable. What its searches found by then counts as
-// partial.
-const searchTimeout = 10 * time.Second
-
-// searchRest adds the unknown outcomes and dead letters that the server can find by itself.
-func (s *Store) searchRest(ctx context.Context, l driver.Lister, o *Overview, finder *deadLetterFinder) error {
-	limited, cancel := context.WithTimeout(ctx, searchTimeout)
-	defer cancel()
-	search := func(isFiltered bool, p driver.ListParams, see func([]driver.Record)) (isPartial bool, err error) {
-		if !isFiltered {
-			return true, nil
-		}
-		if _, err = scanRecords(limited, l, p, ScanAll, see); err != nil && limited.Err() != nil {
-			return true, ctx.Err()
-		}
-		return false, err
-	}
-
-	abilities := traits.Of(s.driver)
-	var searches sync.WaitGroup
-	var unknownErr, jobsErr error
-	searches.Go(func() {
-		p := driver.ListParams{State: driver.StateUncertain, SkipCompleted: true}
-		o.UnknownPartial, unknownErr = search(abilities.FiltersLists || abilities.IndexesUnknown, p, o.addUnknown)
+// readOverview adds the store's records to o and finder. Once it's clear that they don't fit on one
+// page, it starts the server's searches, which then run while it reads the other pages.
+func (s *Store) readOverview(ctx context.Context, l driver.Lister, size int, o *Overview, finder *deadLetterFinder) error {
+	var mu sync.Mutex
+	add := oneAtATime(&mu, func(records []driver.Record) {
+		o.addScanned(records)
+		finder.add(records)
 	})
-	o.DeadLettersPartial, jobsErr = search(abilities.FiltersFailedJobs, driver.ListParams{FailedJobs: true}, finder.add)
-	searches.Wait()
-	return cmp.Or(unknownErr, jobsErr)
-}
-
-func (o *Overview) addUnknown(records []driver.Record) {
-	for i := range records {
-		if r := &records[i]; !isStepKey(r.Key) && statusOf(r) == Unknown {
-			o.Urgent = append(o.Urgent, newRecord(r))
-		}
+	p := driver.ListParams{SkipSteps: true}
+	next, err := scanRecords(ctx, l, p, min(size, scanPageSize), add)
+	if err != nil || next == "" {
+		return err
 	}
+
+	searchCtx, stopSearching := context.WithCancel(ctx)
+	defer stopSearching()
+	var searching sync.WaitGroup
+	var gaps Gaps
+	var searchErr error
+	searching.Go(func() {
+		gaps, searchErr = s.searchRest(searchCtx, l, "", oneAtATime(&mu, o.addOpen), oneAtATime(&mu, finder.add))
+	})
+	if size > scanPageSize {
+		p.After = next
+		next, err = scanRecords(ctx, l, p, size-scanPageSize, add)
+	}
+	if err != nil || next == "" {
+		stopSearching()
+		searching.Wait()
+		return err
+	}
+
+	searching.Wait()
+	o.Partial, o.Gaps = true, gaps
+	return searchErr
 }
 
 // countsOf returns the counts of the key's operation, which it adds to Counts if necessary.
@@ -121,26 +103,62 @@ func (o *Overview) countsOf(key driver.Key) map[Status]int {
 	return o.Counts[operation]
 }
 
-func (o *Overview) add(records []driver.Record) {
-	o.Scanned += len(records)
+func (o *Overview) addScanned(records []driver.Record) {
 	for i := range records {
-		r := &records[i]
-		if isStepKey(r.Key) {
-			continue
-		}
-		found := newRecord(r)
-		o.Backlog.add(r)
-		o.jobs.addIfWaiting(r, &found)
-		if found.Status != Unknown { // those may be found twice, so they're counted at the end
-			o.countsOf(r.Key)[found.Status]++
-		}
-
-		switch found.Status {
-		case Unknown, Stuck, Unfinished, Damaged:
-			o.Urgent = append(o.Urgent, found)
-		case Running:
-			o.Running = append(o.Running, found)
-		default: // the other statuses need no operator action
+		if r := &records[i]; !isStepKey(r.Key) {
+			o.Scanned++
+			o.add(r)
 		}
 	}
+}
+
+func (o *Overview) addOpen(records []driver.Record) {
+	for i := range records {
+		if r := &records[i]; !isStepKey(r.Key) && !statusOf(r).Ended() {
+			o.add(r)
+		}
+	}
+}
+
+func (o *Overview) add(r *driver.Record) {
+	if _, isCounted := o.counted[r.Key]; isCounted {
+		return
+	}
+	status := statusOf(r)
+	o.countsOf(r.Key)[status]++
+	if !status.Ended() || status != Succeeded && isJobKey(r.Key) {
+		o.counted[r.Key] = status
+	}
+	if status.Ended() {
+		return
+	}
+
+	found := newRecord(r)
+	o.Backlog.add(r)
+	o.jobs.addIfWaiting(r, &found)
+	switch status {
+	case Unknown:
+		o.Unknown++
+		o.Urgent = append(o.Urgent, found)
+	case Unfinished:
+		found.raw = *r // for SampleErrors
+		o.pending.add(&found)
+		o.Urgent = append(o.Urgent, found)
+	case Stuck, Damaged:
+		o.Urgent = append(o.Urgent, found)
+	case Running:
+		o.Running = append(o.Running, found)
+	default: // the other statuses need no operator action
+	}
+}
+
+func (o *Overview) addDeadLetter(job *listedDeadLetter) {
+	counts := o.countsOf(job.Key)
+	if status, isCounted := o.counted[job.Key]; isCounted {
+		counts[status]--
+	}
+	o.DeadLetters[operationOf(job.Key)]++
+
+	job.hasInput = job.hasInput || o.DeadLettersPartial // the input may be among the records that weren't read
+	o.jobs.addDeadLetter(job)
 }

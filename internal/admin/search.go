@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +24,22 @@ func isSimilarKey(id, typed string) bool {
 	typed = strings.Trim(typed, pastedWithKey)
 	return resembles(id, typed) || strings.Contains(typed, `\`) && (Printable(id) == typed || resembles(id, unescape(typed)))
 }
+
+var uuidPattern = regexp.MustCompile(`(?i)[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+
+// withOtherCaseOfUUIDs writes the key's lowercase UUIDs in uppercase and its others in lowercase, because
+// a client, such as an iPhone, often sends one form while a log or database shows the other.
+func withOtherCaseOfUUIDs(key string) string {
+	return uuidPattern.ReplaceAllStringFunc(key, func(uuid string) string {
+		if lower := strings.ToLower(uuid); lower != uuid {
+			return lower
+		}
+		return strings.ToUpper(uuid)
+	})
+}
+
+// LongKeyHint explains why a search can miss a key.
+const LongKeyHint = "Only the beginning of a key over 255 bytes is stored, so search for such a key by its first part, or as a whole."
 
 // unescape reverses [Printable], or returns "" if text has a backslash that doesn't begin an escape.
 func unescape(text string) string {
@@ -64,14 +82,14 @@ func hasPart(key, part string, isCut bool) bool {
 	return found
 }
 
-// ParseTime reads a time as an operator would type it, or a duration such as 3h, which means that
-// long ago. A time without a zone is in UTC, as the tools show it. It returns the zero time for "".
+// ParseTime reads a time as an operator would type it, or a duration such as 3h or 2d, which means
+// that long ago. A time without a zone is in UTC, as the tools show it. It returns the zero time for "".
 func ParseTime(text string) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
 		return time.Time{}, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, ok := parseAge(text); ok {
 		return time.Now().Add(-ago), nil
 	}
 	written := strings.Replace(strings.TrimSuffix(text, " UTC"), " ", "T", 1)
@@ -80,5 +98,18 @@ func ParseTime(text string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf(`invalid time %q; write it in UTC as "2026-12-18 09:00", or as a duration such as 3h for that long ago`, text)
+	return time.Time{}, fmt.Errorf(`invalid time %q; write it in UTC as "2026-12-18 09:00", or as a duration such as 3h or 2d for that long ago`, text)
+}
+
+var daysPattern = regexp.MustCompile(`^(\d{1,4})d`)
+
+// parseAge reads a duration that isn't negative, and may begin with days, as in 2d or 1d12h.
+func parseAge(text string) (age time.Duration, ok bool) {
+	if m := daysPattern.FindStringSubmatch(text); m != nil {
+		days, _ := strconv.Atoi(m[1])
+		age = time.Duration(days) * 24 * time.Hour
+		text = cmp.Or(text[len(m[0]):], "0")
+	}
+	rest, err := time.ParseDuration(text)
+	return age + rest, err == nil && rest >= 0 && age+rest >= 0
 }

@@ -18,6 +18,18 @@ import (
 // doesn't say which step sent it.
 var ErrStepNeeded = errors.New("a key for the wrong step makes a payment look as if it never arrived")
 
+// CheckPurpose returns an error if the purpose of a provider's key looks like a slip of the hand.
+func CheckPurpose(purpose string) error {
+	const consequence = "and a key for the wrong purpose makes a payment look as if it never arrived"
+	switch {
+	case purpose == "":
+		return errors.New("the purpose is empty, " + consequence)
+	case strings.TrimSpace(purpose) != purpose:
+		return fmt.Errorf("the purpose %q begins or ends with a space, %s", purpose, consequence)
+	}
+	return nil
+}
+
 // CheckStepKeys compares the steps for which an operator wants the calls' keys with the steps that
 // those calls ran. steps holds the names of nested steps, outermost first. If it's empty although a
 // call has steps, the error wraps [ErrStepNeeded]. Naming another step only causes a warning, because

@@ -36,7 +36,7 @@ func encrypted(t *testing.T) idem.OperationOption {
 	return idem.WithTransforms(ring)
 }
 
-func deadLettersOf(t *testing.T, s *admin.Store) admin.DeadLetters {
+func deadLettersOf(t *testing.T, s *admin.Store) admin.FailedCalls {
 	t.Helper()
 	letters, err := s.DeadLetters(t.Context(), "events", "publish")
 	testenv.Must(t, err)
@@ -119,7 +119,7 @@ func TestLongErrorIsNotReplacedByALaterOutcome(t *testing.T) {
 
 func TestDeadLettersAreGroupedAndFoundByTheirErrorAsStoredOrShown(t *testing.T) {
 	t.Parallel()
-	letters := admin.DeadLetters{{Error: "declined"}, {Error: "no\ttopic"}, {Error: "no\ttopic"}}
+	letters := admin.FailedCalls{{Error: "declined"}, {Error: "no\ttopic"}, {Error: "no\ttopic"}}
 	if groups := letters.ByError(); len(groups) != 2 || len(groups[0]) != 2 || groups[1][0].Error != "declined" {
 		t.Errorf("got %v, want two groups, the larger one first", groups)
 	}
@@ -172,7 +172,7 @@ func TestDeadLettersAreListedOldestFirstAndSkippedAfterADay(t *testing.T) {
 			time.Sleep(3 * time.Hour)
 		}
 		letters := deadLettersOf(t, o.Store)
-		if !slices.EqualFunc(letters, want, func(d admin.DeadLetter, id string) bool { return d.Key == id }) || len(letters.Skipped()) != 3 {
+		if !slices.EqualFunc(letters, want, func(d admin.FailedCall, id string) bool { return d.Key == id }) || len(letters.Skipped()) != 3 {
 			t.Errorf("got %+v, want %q with the first 3 skipped", letters, want)
 		}
 	})

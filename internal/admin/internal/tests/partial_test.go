@@ -139,3 +139,40 @@ func TestOverviewCountsEachHandlersWaitingAndRunningJobsAndDeadLetters(t *testin
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestStepsUseUpNoPartOfAScan(t *testing.T) {
+	t.Parallel()
+	paid := succeededWith(t, keyIn("payments", "paid"), "bool", true)
+	records := make([]driver.Record, 2000, 2001)
+	for i := range records {
+		records[i] = succeededWith(t, steprecord.KeyOf(&paid, fmt.Sprint("step ", i)), "bool", true)
+	}
+	d := holding(t, append(records, paid)...)
+
+	if page := listed(t, d, admin.ListParams{Scan: 1}); page.Found != 1 || page.Scanned != 1 || page.Partial {
+		t.Errorf("found %d of %d records, with more to read: %t; want the only one", page.Found, page.Scanned, page.Partial)
+	}
+	if o, err := admin.New(d, ignore).Overview(t.Context(), 1); err != nil || o.Scanned != 1 || o.Partial {
+		t.Errorf("got %+v and %v, want the only record", o, err)
+	}
+}
+
+func TestBacklogHidesNoUnknownOutcomeAndIsCountedOnce(t *testing.T) {
+	t.Parallel()
+	const jobs = admin.DefaultScan + 1
+	records := make([]driver.Record, jobs, jobs+1)
+	for i := range records {
+		records[i] = driver.Record{Key: keyOfEvent(fmt.Sprint("event ", i)), State: driver.StateReleased, Unfinished: true}
+	}
+	abilities := traits.Hold(traits.Traits{FiltersLists: true, FiltersUnfinished: true})
+	d := &staged{Holder: abilities, fullStore: holding(t, append(records, unknownAt(keyIn("payments", "lost")))...)}
+
+	o, err := admin.New(d, ignore).Overview(t.Context(), 1)
+	want := admin.Gaps{OpenPartial: true, DeadLettersPartial: true}
+	if err != nil || o.Backlog.Calls != jobs || o.Unknown != 1 || o.Gaps != want {
+		t.Errorf("got %d jobs, %d unknown, %+v, and %v, want %d, 1, and %+v", o.Backlog.Calls, o.Unknown, o.Gaps, err, jobs, want)
+	}
+	if page := listed(t, d, admin.ListParams{Scan: 1, SearchesRest: true}); page.Backlog.Calls != jobs || page.PendingPartial {
+		t.Errorf("the list has %d jobs, as a lower bound: %t; want exactly %d", page.Backlog.Calls, page.PendingPartial, jobs)
+	}
+}

@@ -125,6 +125,7 @@ func TestTimeIsInUTCOrADurationAgo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for text, want := range map[string]time.Time{
 			"3h": time.Now().Add(-3 * time.Hour), "2027-01-05 12:00": noon, "2027-01-05T13:00+01:00": noon, "-3h": {}, "Tuesday": {},
+			"2d": time.Now().Add(-48 * time.Hour), "1d12h": time.Now().Add(-36 * time.Hour), "1d-3h": {}, "2days": {},
 		} {
 			if got, err := admin.ParseTime(text); !got.Equal(want) || (err != nil) != want.IsZero() {
 				t.Errorf("%s: got %v and %v, want %v, or an error if that's zero", text, got, err, want)

@@ -41,7 +41,8 @@ func TestNotRunPlacesAHoldOnlyOnACallThatContinuesFromASettledStep(t *testing.T)
 		synctest.Test(t, func(t *testing.T) {
 			s := c.stage(newSaga(t))
 			err := admin.New(&staged{fullStore: s.store, limit: c.limit}, ignore).Correct(t.Context(), s.record(), admin.FoundNotRun(), why)
-			if got := s.record().Owner; err != nil || owner.IsWindowHold(got) != c.wantHold {
+			seen, inspectErr := s.store.Inspect(t.Context(), driver.InspectParams{Key: s.record().Stored})
+			if got := seen.Record.Owner; err != nil || inspectErr != nil || owner.IsWindowHold(got) != c.wantHold {
 				t.Errorf("%s: got the owner %q and %v, want a hold: %t", name, got, err, c.wantHold)
 			}
 		})

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+	"github.com/jedib0t/go-pretty/v6/table"
+	"github.com/spf13/cobra"
+
+	"github.com/idem-go/idem/internal/admin"
+)
+
+// runPendingCalls implements --function for a resumable function. It runs only the calls that it showed.
+func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all admin.FailedCalls, errorText string) error {
+	out := cmd.OutOrStdout()
+	chosen := all.Containing(errorText)
+	if len(chosen) == 0 {
+		printPendingErrors(out, all)
+		return fmt.Errorf("%w because none of these errors contains %q", errNotConfirmed, errorText)
+	}
+
+	printPendingErrors(out, chosen)
+	for _, group := range chosen.Skipped().BySkip() {
+		_, _ = fmt.Fprintf(out, "Skipping %s, such as %s, because %s.\n",
+			english.Plural(len(group), "call", ""), shellQuote(hexName(group.Oldest().Name).Key), group.Oldest().Skip)
+	}
+	wanted := chosen.Retryable()
+	if wanted == 0 {
+		return fmt.Errorf("%w because all of these calls were skipped", errNotConfirmed)
+	}
+	if !f.yes {
+		if err := confirm(cmd, fmt.Sprintf("Have Resume run %s now?", english.Plural(wanted, "unfinished call", ""))); err != nil {
+			return err
+		}
+	}
+
+	n, err := s.RunPendingCalls(cmd.Context(), chosen, f.reason)
+	switch {
+	case err != nil:
+		return fmt.Errorf("made %d of %d calls due; run the command again for the rest: %w", n, wanted, err)
+	case n == 0:
+		return fmt.Errorf("%w because these calls ran or changed in the meantime", errNotConfirmed)
+	case n < wanted:
+		_, _ = fmt.Fprintf(out, "Left alone because they ran or changed in the meantime: %d.\n", wanted-n)
+	}
+	_, err = fmt.Fprintf(out, "Calls now due: %s. They'll run when Resume picks them up.\n", humanize.Comma(int64(n)))
+	return err
+}
+
+func printPendingErrors(out io.Writer, calls admin.FailedCalls) {
+	printErrorTable(out, calls, table.Row{"calls", "skipped", "oldest began", "first window ends"}, func(group admin.FailedCalls) table.Row {
+		windowEnd := ""
+		if end := group.FirstWindowEnd(); !end.IsZero() {
+			windowEnd = humanize.Time(end)
+		}
+		return table.Row{len(group), len(group.Skipped()), humanize.Time(group.Oldest().Began), windowEnd}
+	})
+}
+
+// notePendingCalls prints how many unfinished calls each function has, and how to run them.
+func notePendingCalls(out io.Writer, page *admin.Page) {
+	for _, f := range page.Pending {
+		_, _ = fmt.Fprintf(out, "Unfinished calls of %q in %q: %s. The oldest began %s.\n",
+			f.Name, f.Operation, formatCount(f.Calls, page.PendingPartial), humanize.Time(f.Since))
+		if f.Name != "" {
+			_, _ = fmt.Fprintf(out, "To see their errors before you run them: idem retry --operation %s --function %s --why REASON\n",
+				shellQuote(f.Operation), shellQuote(f.Name))
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package admin
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// FailedCall is a dead letter or an unfinished call, as an operator sees it before a bulk retry.
+type FailedCall struct {
+	Record
+
+	Error    string    // the failure's message, or why it can't be shown
+	FailedAt time.Time // by the store's clock; zero for an unfinished call without a stored error
+	Skip     string    // why a bulk retry leaves it alone, or "" if it doesn't
+}
+
+// ErrorID identifies the error without revealing its message.
+func (c *FailedCall) ErrorID() string {
+	sum := sha256.Sum256([]byte(c.Error))
+	return hex.EncodeToString(sum[:8])
+}
+
+// FailedCalls lists one function's dead letters or unfinished calls, oldest first.
+type FailedCalls []FailedCall
+
+// Where returns the calls for which keep is true.
+func (all FailedCalls) Where(keep func(*FailedCall) bool) (kept FailedCalls) {
+	for i := range all {
+		if keep(&all[i]) {
+			kept = append(kept, all[i])
+		}
+	}
+	return kept
+}
+
+// Containing returns the calls whose error contains text in any case, as stored or as it's shown.
+func (all FailedCalls) Containing(text string) FailedCalls {
+	text = strings.ToLower(text)
+	return all.Where(func(c *FailedCall) bool {
+		return strings.Contains(strings.ToLower(c.Error), text) || strings.Contains(strings.ToLower(Printable(c.Error)), text)
+	})
+}
+
+// Skipped returns the calls that a bulk retry leaves alone.
+func (all FailedCalls) Skipped() FailedCalls {
+	return all.Where(func(c *FailedCall) bool { return c.Skip != "" })
+}
+
+// Retryable counts the others.
+func (all FailedCalls) Retryable() int { return len(all) - len(all.Skipped()) }
+
+// Oldest returns the first call. The list must not be empty.
+func (all FailedCalls) Oldest() *FailedCall { return &all[0] }
+
+// Newest returns the last call. The list must not be empty.
+func (all FailedCalls) Newest() *FailedCall { return &all[len(all)-1] }
+
+// FirstWindowEnd returns when the first of the calls' rerun windows ends, or the zero time if they
+// have none.
+func (all FailedCalls) FirstWindowEnd() (first time.Time) {
+	for i := range all {
+		first = earlier(first, all[i].WindowEnd)
+	}
+	return first
+}
+
+// earlier returns the earlier of two times, ignoring a zero one.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// ByError groups the calls by their error, the most common first.
+func (all FailedCalls) ByError() []FailedCalls {
+	return all.groupBy(func(c *FailedCall) string { return c.Error })
+}
+
+// BySkip groups the calls by their Skip reason, the most common first.
+func (all FailedCalls) BySkip() []FailedCalls {
+	return all.groupBy(func(c *FailedCall) string { return c.Skip })
+}
+
+func (all FailedCalls) groupBy(text func(*FailedCall) string) []FailedCalls {
+	groups := map[string]FailedCalls{}
+	for i := range all {
+		groups[text(&all[i])] = append(groups[text(&all[i])], all[i])
+	}
+	return slices.SortedFunc(maps.Values(groups), func(a, b FailedCalls) int {
+		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(text(&a[0]), text(&b[0])))
+	})
+}
