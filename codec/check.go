@@ -1,7 +1,6 @@
 package codec
 
 import (
-	"encoding/json"
 	"fmt"
 	"reflect"
 
@@ -22,21 +21,11 @@ type checker struct {
 	copies bool
 	// supplements is true if the codec stores a [supplement], and leaves out optional fields.
 	supplements bool
-	// key reports whether the codec supports a type as the key of a map; nil: it supports all
-	// types.
-	key func(t reflect.Type) bool
+	// key checks the keys of a map type; nil: the codec treats them like other values.
+	key func(mapType reflect.Type) error
 }
 
-var (
-	msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true, supplements: true}
-	jsonChecker    = &checker{
-		forms: forms{jsonForm, textForm},
-		tag:   jsonTag,
-		key: func(t reflect.Type) bool {
-			return t.Kind() == reflect.String || t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || t.Implements(textForm.writer)
-		},
-	}
-)
+var msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true, supplements: true}
 
 func (c *checker) check(t reflect.Type) error {
 	_, err := c.inspect(t)
@@ -108,16 +97,20 @@ func (w *walk) value(t reflect.Type, address bool) error {
 }
 
 func (w *walk) entries(t reflect.Type) error {
-	if w.key != nil && !w.key(t.Key()) {
-		return refuse(t, "use string or integer keys")
-	}
 	if holdsPointer(t.Key()) {
 		return refuse(t, "use keys without pointers or interfaces, because a decoded pointer would be a different key")
 	}
-	if err := w.value(t.Key(), false); err != nil {
+	if err := w.keys(t); err != nil {
 		return err
 	}
 	return within("[]", w.value(t.Elem(), false))
+}
+
+func (w *walk) keys(mapType reflect.Type) error {
+	if w.key != nil {
+		return w.key(mapType)
+	}
+	return w.value(mapType.Key(), false)
 }
 
 // holdsPointer reports whether the map key type t contains pointers. If it does, a decoded key does
@@ -143,12 +136,12 @@ func holdsPointer(t reflect.Type) bool {
 func (w *walk) itself(t reflect.Type, address bool) error {
 	out, in := w.forms.writer(t), w.forms.reader(t)
 	switch {
-	case out < 0 && w.forms[in].reader == reflect.TypeFor[json.Unmarshaler]() && !shape.Opaque(t):
+	case out < 0 && w.forms[in].encoding() == jsonForm.encoding() && !shape.Opaque(t):
 		// The structs of SDKs have only this method, which also reads what encoding/json writes for
 		// their fields. Append checks that.
 		w.dynamic = true
 		return nil
-	case out < 0 || in < 0 || out != in:
+	case out < 0 || in < 0 || w.forms[out].encoding() != w.forms[in].encoding():
 		return refuse(t, fmt.Sprintf("give it a matching pair of methods (encoding: %s, decoding: %s)", w.method(out, true), w.method(in, false)))
 	case !w.copies && !address && !t.Implements(w.forms[out].writer):
 		return refuse(t, "give "+w.method(out, true)+" a value receiver, because the codec cannot call a pointer method inside a map")
@@ -160,6 +153,9 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 		if name, _ := w.tag(f); stores(f, name) && !shape.Provides(f, w.method(out, true)) && f.Type.Size() > 0 && !shape.NoData(f.Type) {
 			return refuse(t, "give the embedded field a name, because its method encodes the whole struct and omits "+f.Name)
 		}
+	}
+	if pair := w.forms[out]; pair.olderWriterName != "" && shape.Declares(t, pair.olderWriterName) {
+		return refuse(t, "give it its own "+pair.writerName+", because the one that it inherits is called instead of "+pair.olderWriterName)
 	}
 	return nil
 }
@@ -231,8 +227,8 @@ func (w *walk) names(f storedField) []string {
 	if elem.Kind() == reflect.Pointer {
 		elem = elem.Elem()
 	}
-	tagged, _ := w.tag(f.StructField)
-	if w.nests || !f.Anonymous || elem.Kind() != reflect.Struct || tagged != "" {
+	tagged, options := w.tag(f.StructField)
+	if w.nests || !f.Anonymous && !options[inlineOption] || elem.Kind() != reflect.Struct || tagged != "" {
 		return []string{f.stored}
 	}
 	var names []string

@@ -85,13 +85,21 @@ func msgpackTag(f reflect.StructField) (name string, options map[string]bool) {
 }
 
 func jsonTag(f reflect.StructField) (name string, options map[string]bool) {
-	tag := f.Tag.Get("json")
-	name, options = parseTag(tag)
-	if name == "-" && tag != "-" { // `json:"-,"` is a field named -
-		name = "'-'"
+	_, options = parseTag(f.Tag.Get("json"))
+	if f.Tag.Get("json") == "-" {
+		return "-", options
 	}
-	return name, options
+	tag := shape.ReadJSONTag(f)
+	options[inlineOption] = tag.IsInline
+	if tag.Name == "-" { // `json:"-,"` is a field named -
+		return "'-'", options
+	}
+	return tag.Name, options
 }
+
+// inlineOption marks a field whose members encoding/json stores among its struct's. Because of the
+// comma, no tag can spell it.
+const inlineOption = ",embed"
 
 func parseTag(tag string) (name string, options map[string]bool) {
 	name, rest, _ := strings.Cut(tag, ",")

@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [RACE=1 .ci/step modules, .ci/step compat, make lint, make platforms, GOEXPERIMENT=nojsonv2 make test]
+        command: [RACE=1 .ci/step modules, .ci/step compat, make lint, make platforms]
     # As root on Debian, the servers and their clients come from the same packages, so pg_dump fits its server.
     container:
       image: golang:1.27-bookworm

@@ -1,7 +1,6 @@
 package compat_test
 
 import (
-	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,8 +10,8 @@ import (
 )
 
 // The fixtures hold what 7d64ad1b wrote when it was built with a toolchain on either side of the
-// change that made json.RawMessage an alias. GOEXPERIMENT=nojsonv2 undoes that change.
-func TestRawJSONOfAReleaseIsReadWithAndWithoutJSONv2(t *testing.T) {
+// change that made json.RawMessage an alias.
+func TestRawJSONOfAReleaseIsReadWhicheverGoWroteIt(t *testing.T) {
 	t.Parallel()
 	const want = `value: {"id":"ch_1"}, <nil>
 map: {"charges":[{"id":"ch_1"}]}, <nil>
@@ -20,22 +19,17 @@ generic: {"Items":[{"id":"ch_1"}]}, <nil>
 saga: {"id":"ch_1"}, <nil>
 job: {"id":"ch_1"}
 `
-	readers := map[string]string{}
-	for _, experiment := range []string{"jsonv2", "nojsonv2"} {
-		readers[experiment] = checkout.folder(t, "rawjson-"+experiment)
-		run(t, ".", "env", "GOEXPERIMENT="+experiment, "go", "build", "-buildvcs=false", "-o", readers[experiment], "testdata/rawjson/main.go")
-	}
+	reader := checkout.folder(t, "rawjson")
+	run(t, ".", "go", "build", "-buildvcs=false", "-o", reader, "testdata/rawjson/main.go")
 
 	for _, writtenWith := range []string{"go1.26.8", "go1.27.3"} {
-		for readWith, reader := range readers {
-			t.Run(fmt.Sprintf("from %s to %s", writtenWith, readWith), func(t *testing.T) {
-				t.Parallel()
-				place := allstores.NewPlace(t, testenv.Postgres)
-				readFixture(t, filepath.Join("testdata", "rawjson", writtenWith+".json")).restore(t, place)
-				if got := run(t, ".", reader, place.DSN, place.Table); got != strings.Repeat(want, 2) {
-					t.Errorf("got\n%s\nwant this for each of the two codecs:\n%s", got, want)
-				}
-			})
-		}
+		t.Run(writtenWith, func(t *testing.T) {
+			t.Parallel()
+			place := allstores.NewPlace(t, testenv.Postgres)
+			readFixture(t, filepath.Join("testdata", "rawjson", writtenWith+".json")).restore(t, place)
+			if got := run(t, ".", reader, place.DSN, place.Table); got != strings.Repeat(want, 2) {
+				t.Errorf("got\n%s\nwant this for each of the two codecs:\n%s", got, want)
+			}
+		})
 	}
 }

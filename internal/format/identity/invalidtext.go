@@ -95,7 +95,7 @@ func valuesByJSONName(v reflect.Value) map[string]reflect.Value {
 		return values
 	}
 
-	for _, field := range jsonFieldsOf(v.Type()) {
+	for _, field := range currentNames.fieldsOf(v.Type()) {
 		if field.inJSON() {
 			values[field.jsonName] = shape.Field(v, field.Index)
 		}

@@ -75,7 +75,6 @@ func TestEscapeInRawJSONDoesNotExcuseInvalidText(t *testing.T) {
 		"next element": []any{raw, invalid},
 		"map key":      map[string]any{invalid: raw},
 		"two map keys": map[string]any{invalid: raw, "\uFFFD": raw},
-		"marshaler":    []any{marshaledText{raw, invalid}},
 		"ignored field": struct {
 			JSON json.RawMessage `json:"-"`
 			Text string
@@ -90,9 +89,6 @@ func TestEscapeInRawJSONDoesNotExcuseInvalidText(t *testing.T) {
 			Body string
 		}{withBody{raw}, invalid},
 	}
-	if doc, _ := json.Marshal(invalid); !bytes.Equal(doc, raw) {
-		delete(requests, "marshaler") // since Go 1.27, what the method returns looks like valid text
-	}
 	for _, text := range []string{`"\ufffd` + invalid + `"`, `"\ufffd\ud800"`} {
 		for place, request := range requestsAround(json.RawMessage(text)) {
 			requests[place+" with "+text] = request
@@ -104,4 +100,5 @@ func TestEscapeInRawJSONDoesNotExcuseInvalidText(t *testing.T) {
 			t.Errorf("%q: got the fingerprint %x, want an error", name, got)
 		}
 	}
+	wantUnseen(t, "[].Text contains invalid UTF-8", []any{marshaledText{raw, invalid}})
 }

@@ -13,6 +13,7 @@ type valueLocation struct {
 	path           *valuePath
 	addressable    bool // the value is addressable, so encoding/json used its pointer-receiver methods
 	behindPointer  bool // a pointer refers to the value
+	isUnderMethod  bool // a marshal method wrote the JSON around the value, so the JSON may have any shape
 	depth          int  // how many values surround it
 	unencodedDepth int  // how many of the surrounding values JSON does not see
 }
@@ -29,7 +30,9 @@ var isRecursive = shape.Cached(func(t reflect.Type) bool {
 	leadsBack := func(part reflect.Type) bool {
 		return part == t || part.Kind() == reflect.Interface && part.NumMethod() > 0 && reflect.PointerTo(t).Implements(part)
 	}
-	return slices.ContainsFunc(partTypes(t), func(field reflect.Type) bool { return shape.Contains(field, leadsBack, shape.NoData) })
+	return slices.ContainsFunc(shape.DataFields(t), func(f reflect.StructField) bool {
+		return f.Tag.Get("json") != "-" && shape.Contains(f.Type, leadsBack, shape.NoData)
+	})
 })
 
 // maxPathDepth is the depth at which paths stop growing, even in a tree that [isRecursive] can't
@@ -60,7 +63,7 @@ func (p valueLocation) element(addressable bool) valueLocation {
 }
 
 func (p valueLocation) child(path *valuePath, addressable bool) valueLocation {
-	return valueLocation{path: path, addressable: addressable, depth: p.depth + 1, unencodedDepth: p.unencodedDepth}
+	return valueLocation{path: path, addressable: addressable, isUnderMethod: p.isUnderMethod, depth: p.depth + 1, unencodedDepth: p.unencodedDepth}
 }
 
 func (p valueLocation) cannotCompareError(why error) error {

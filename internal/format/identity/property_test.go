@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/big"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,8 +15,8 @@ import (
 )
 
 // The corrector has its own model of encoding/json. To find where a new version of Go departs from
-// that model, this test puts each kind of amount in each place in a request. It leaves out the
-// places that WithFingerprint lists as rare cases.
+// that model, this test puts each kind of amount in each place in a request. The generated
+// types in internal/tests/jsontypes cover more places.
 func TestDifferentAmountsNeverMatchSilently(t *testing.T) {
 	t.Parallel()
 	wantNoSilentMatch(t, 5, 900)
@@ -30,7 +31,7 @@ func wantNoSilentMatch[T any](t *testing.T, small, large T) {
 	for inner, place := range placesFor[T]() {
 		for outer, surround := range placesFor[any]() {
 			if matchesSilently(of(surround(place(small))), of(surround(place(large)))) {
-				t.Errorf("two values of %T match without a notice (%s, inside %s)", small, inner, outer)
+				t.Errorf("two values of %T match (%s, inside %s)", small, inner, outer)
 			}
 		}
 	}
@@ -39,7 +40,7 @@ func wantNoSilentMatch[T any](t *testing.T, small, large T) {
 func matchesSilently(first, second any) bool {
 	stored, firstErr := identity.Fingerprint(nil, first)
 	retry, secondErr := identity.Fingerprint(nil, second)
-	if firstErr != nil || secondErr != nil || len(retry.Ignored) > 0 {
+	if firstErr != nil || secondErr != nil || slices.ContainsFunc(retry.Unseen, func(p identity.UnseenPart) bool { return p.IsSet }) {
 		return false
 	}
 	return bytes.Equal(stored.Current, retry.Current) || bytes.Equal(stored.Current, retry.Former)

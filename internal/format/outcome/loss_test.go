@@ -127,16 +127,19 @@ func fate(t *testing.T, c codec.Codec, v reflect.Value) string {
 	return "reported"
 }
 
-// Since Go 1.27, encoding/json writes only the number.
-func TestFieldBesideAnEmbeddedNumberComesBackOrItsLossIsNamed(t *testing.T) {
+// encoding/json writes only the number.
+func TestFieldBesideAnEmbeddedNumberIsRefusedOrItsLossIsNamed(t *testing.T) {
 	t.Parallel()
 	type quote struct {
 		json.Number
 
 		Currency string
 	}
-	if got := fate(t, codec.JSON(), reflect.ValueOf([]quote{{"5", "EUR"}})); got == "refused" {
-		t.Error("the result was refused, although earlier releases stored it")
+	if got := fate(t, codec.JSON(), reflect.ValueOf([]quote{{"5", "EUR"}})); got != "refused" {
+		t.Errorf("got %q, want the type to be refused", got)
+	}
+	if got := fate(t, codec.JSON(), reflect.ValueOf(struct{ quote }{quote{"5", "EUR"}})); got == "equal" {
+		t.Errorf("got %q for an embedded quote, want a refusal or a loss", got)
 	}
 }
 

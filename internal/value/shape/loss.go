@@ -1,6 +1,7 @@
 package shape
 
 import (
+	"encoding/json"
 	"math"
 	"reflect"
 	"slices"
@@ -18,11 +19,20 @@ var cachedMayLoseData = Cached(func(t reflect.Type) bool {
 	}, isTime)
 })
 
-// JSONMayLose reports whether t contains a struct that only encoding/json stores in part; see
-// [InheritsNewMarshaler].
+// JSONMayLose reports whether t contains a type with a method or tag that only encoding/json uses,
+// and that may make it lose data.
 func JSONMayLose(t reflect.Type) bool { return cachedJSONMayLose(t) }
 
-var cachedJSONMayLose = Cached(func(t reflect.Type) bool { return Contains(t, InheritsNewMarshaler, isTime) })
+var cachedJSONMayLose = Cached(func(t reflect.Type) bool { return Contains(t, onlyJSONMayLose, isTime) })
+
+func onlyJSONMayLose(t reflect.Type) bool {
+	if t == reflect.TypeFor[json.Number]() { // an empty one comes back as 0, which it stands for
+		return false
+	}
+	return hasMethod(t, "MarshalJSONTo", "UnmarshalJSONFrom", "AppendText") || hasField(t, func(f reflect.StructField) bool {
+		return !f.Anonymous && ReadJSONTag(f).IsInline
+	})
+}
 
 // ErrorMayLose is like [MayLose] for an error type, whose causes don't count. Other interfaces do,
 // because a codec may change the type of a value inside one.
@@ -31,7 +41,7 @@ func ErrorMayLose(t reflect.Type) bool { return cachedErrorMayLose(t) }
 var cachedErrorMayLose = Cached(func(t reflect.Type) bool {
 	mayLoseField := func(f reflect.StructField) bool { return !isError(f.Type) && mayBeLeftOut(f) }
 	return Contains(t, func(t reflect.Type) bool {
-		return t.Kind() == reflect.Interface || encodesItself(t) || InheritsNewMarshaler(t) || hasField(t, mayLoseField)
+		return t.Kind() == reflect.Interface || encodesItself(t) || onlyJSONMayLose(t) || hasField(t, mayLoseField)
 	}, func(t reflect.Type) bool { return isTime(t) || isError(t) })
 })
 

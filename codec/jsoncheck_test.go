@@ -1,0 +1,86 @@
+package codec_test
+
+import (
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"errors"
+	"net/netip"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/idem-go/idem/codec"
+)
+
+type (
+	streamedMask  struct{ Token string }
+	streamedCents struct{ cents int }
+	wrappedCents  struct{ streamedCents }
+	dayKey        struct{ time.Time }
+	sdkHold       struct {
+		Lasts time.Duration `json:"lasts,format:nano"`
+	}
+)
+
+func (streamedMask) MarshalJSONTo(e *jsontext.Encoder) error {
+	return e.WriteToken(jsontext.String("****"))
+}
+
+func (c streamedCents) MarshalJSONTo(e *jsontext.Encoder) error {
+	return jsonv2.MarshalEncode(e, c.cents)
+}
+
+func (c *streamedCents) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	return jsonv2.UnmarshalDecode(d, &c.cents)
+}
+
+func (d dayKey) MarshalText() ([]byte, error) { return []byte(d.Format(time.DateOnly)), nil }
+func (*sdkHold) UnmarshalJSON([]byte) error   { return nil }
+
+func TestJSONRefusesMethodsAndTagsThatLoseData(t *testing.T) {
+	t.Parallel()
+	type (
+		quote struct {
+			json.Number
+
+			Currency string
+		}
+		inlineTime struct {
+			At time.Time `json:",embed"`
+		}
+		inlineTwin struct {
+			Token string
+			Inner struct{ Token string } `json:",embed"`
+		}
+	)
+	for advice, value := range map[string]any{
+		"encoding: MarshalJSONTo, decoding: none": streamedMask{},
+		"omits Currency":             quote{},
+		"give it its own AppendText": map[dayKey]int{},
+		"remove the format option":   []*sdkHold{},
+		"remove the embed option":    inlineTime{},
+		`stored as "Token"`:          inlineTwin{},
+	} {
+		if err := checkJSONType(value); !errors.Is(err, codec.ErrUnsupportedType) || !strings.Contains(err.Error(), advice) {
+			t.Errorf("%T: got %v, want ErrUnsupportedType with %q", value, err, advice)
+		}
+	}
+}
+
+func TestJSONAcceptsMatchingNewMethods(t *testing.T) {
+	t.Parallel()
+	for _, value := range []any{
+		streamedCents{}, wrappedCents{}, dayKey{}, json.Number(""), struct{ json.Number }{}, map[json.Number]int{}, map[netip.Addr]int{}, map[time.Time]int{},
+	} {
+		if err := checkJSONType(value); err != nil {
+			t.Errorf("%T: %v", value, err)
+		}
+	}
+}
+
+func checkJSONType(value any) error {
+	checker, _ := codec.JSON().(codec.TypeChecker)
+	return checker.CheckType(reflect.TypeOf(value))
+}

@@ -1,0 +1,134 @@
+package shape
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"unicode/utf8"
+)
+
+// InvalidText locates text that isn't valid UTF-8 inside a value that encodes itself.
+type InvalidText struct {
+	Path string       // such as ".Payee.Name"
+	In   reflect.Type // the type whose method encodes the text
+}
+
+// FindInvalidText looks for text in v that a marshal method may have replaced with U+FFFD, which
+// makes different texts equal. encoded is v's JSON, or its canonical form.
+//
+// Only the method knows which text it wrote, so if encoded has that character, any invalid string
+// counts. Bytes are usually binary, so they count only if encoded has them as text.
+func FindInvalidText(v reflect.Value, encoded []byte) (text InvalidText, found bool) {
+	if !HasReplacement(encoded) {
+		return InvalidText{}, false
+	}
+	s := textSearch{encoded: encoded, seen: map[reference]bool{}}
+	return s.find(v, nil)
+}
+
+// HasReplacement reports whether encoded has U+FFFD, the character that replaces invalid UTF-8.
+func HasReplacement(encoded []byte) bool {
+	return bytes.Contains(encoded, []byte(string(utf8.RuneError)))
+}
+
+type textSearch struct {
+	encoded []byte
+	seen    map[reference]bool // a method's data may have cycles
+}
+
+// reference identifies what a pointer, map, or slice refers to.
+type reference struct {
+	typ, in reflect.Type
+	address uintptr
+	length  int
+}
+
+// find searches v. in is the outermost type around v that has its own marshal method, or nil.
+func (s textSearch) find(v reflect.Value, in reflect.Type) (InvalidText, bool) {
+	if !v.IsValid() || NoData(v.Type()) || isTime(v.Type()) {
+		return InvalidText{}, false
+	}
+	if in == nil && declaresJSONMethod(v.Type()) {
+		in = v.Type()
+	}
+	if s.isRepeated(v, in) {
+		return InvalidText{}, false
+	}
+
+	switch v.Kind() { //nolint:exhaustive // values of other kinds have no text
+	case reflect.String:
+		return InvalidText{In: in}, in != nil && !utf8.ValidString(v.String())
+	case reflect.Pointer, reflect.Interface:
+		return s.find(v.Elem(), in)
+	case reflect.Struct:
+		return s.findInFields(Addressable(v), in)
+	case reflect.Slice, reflect.Array, reflect.Map:
+		if v.Kind() != reflect.Map && v.Type().Elem().Kind() == reflect.Uint8 {
+			return InvalidText{In: in}, in != nil && s.wasReplaced(Addressable(v).Bytes())
+		}
+		return s.findInElements(v, in)
+	}
+	return InvalidText{}, false
+}
+
+func declaresJSONMethod(t reflect.Type) bool {
+	method := JSONMethod(t, true)
+	_, isInherited := Provider(t, method)
+	return method != "" && !isInherited
+}
+
+func (s textSearch) isRepeated(v reflect.Value, in reflect.Type) bool {
+	if v.Kind() != reflect.Pointer && v.Kind() != reflect.Map && v.Kind() != reflect.Slice {
+		return false
+	}
+	r := reference{typ: v.Type(), in: in, address: v.Pointer()}
+	if v.Kind() == reflect.Slice {
+		r.length = v.Len()
+	}
+	wasSeen := s.seen[r]
+	s.seen[r] = true
+	return wasSeen
+}
+
+func (s textSearch) wasReplaced(data []byte) bool {
+	if utf8.Valid(data) {
+		return false
+	}
+	text := string(bytes.Runes(data))
+	quoted, err := json.Marshal(text)
+	return err != nil || bytes.Contains(s.encoded, []byte(text)) || bytes.Contains(s.encoded, quoted[1:len(quoted)-1])
+}
+
+func (s textSearch) findInElements(v reflect.Value, in reflect.Type) (InvalidText, bool) {
+	for key, element := range v.Seq2() {
+		text, found := s.find(key, in)
+		if !found {
+			text, found = s.find(element, in)
+		}
+		if found {
+			return InvalidText{Path: "[]" + text.Path, In: text.In}, true
+		}
+	}
+	return InvalidText{}, false
+}
+
+func (s textSearch) findInFields(v reflect.Value, in reflect.Type) (InvalidText, bool) {
+	for _, f := range DataFields(v.Type()) {
+		// A method can write the fields that encoding/json skips. Behind a lock, they may be changing,
+		// so only the text of the method's own struct is read.
+		isSkipped := Hidden(f) || f.Tag.Get("json") == "-"
+		isOwnText := v.Type() == in && f.Type.Kind() == reflect.String
+		if isSkipped && !isOwnText && (in == nil || hasLock(v.Type())) {
+			continue
+		}
+		if text, found := s.find(Field(v, f.Index), in); found {
+			return InvalidText{Path: "." + f.Name + text.Path, In: text.In}, true
+		}
+	}
+	return InvalidText{}, false
+}
+
+var hasLock = Cached(func(t reflect.Type) bool {
+	return slices.ContainsFunc(Fields(t), func(f reflect.StructField) bool { return Deref(f.Type).PkgPath() == "sync" })
+})
