@@ -49,6 +49,12 @@ func (d recordData) IsSettled() bool {
 	return d.SearchedSteps && d.Record.CheckSettled(d.Interrupted) == nil
 }
 
+// OffersRunNow reports whether the page offers to skip an unfinished call's pause. If an operator settled
+// its last step, the page offers to continue it instead.
+func (d recordData) OffersRunNow() bool {
+	return d.Record.CanRunNow() && (d.Record.SettledStep == nil || !d.IsSettled())
+}
+
 // StepToSettle names the step whose outcome the user can record or correct, or returns "".
 func (d recordData) StepToSettle() string {
 	switch {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // Overview holds the records that an operator should look at first.
@@ -57,6 +58,9 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	return o, nil
 }
 
+// overviewPageSize divides the rest of [DefaultScan] after the first page into four.
+const overviewPageSize = (DefaultScan - scanPageSize) / 4
+
 // readOverview adds the store's records to o and finder. Once it's clear that they don't fit on one
 // page, it starts the server's searches, which then run while it reads the other pages.
 func (s *Store) readOverview(ctx context.Context, l driver.Lister, size int, o *Overview, finder *deadLetterFinder) error {
@@ -81,6 +85,9 @@ func (s *Store) readOverview(ctx context.Context, l driver.Lister, size int, o *
 	})
 	if size > scanPageSize {
 		p.After = next
+		if traits.Of(s.driver).FiltersLists { // such a server's pages cost little more than their round trips
+			p.Limit = min(size-scanPageSize, overviewPageSize)
+		}
 		next, err = scanRecords(ctx, l, p, size-scanPageSize, add)
 	}
 	if err != nil || next == "" {
