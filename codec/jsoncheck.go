@@ -20,6 +20,8 @@ var (
 	jsonKeyChecker = &checker{forms: forms{appendedTextForm, textForm}, tag: jsonTag}
 )
 
+const useSimpleKeys = "use string or integer keys"
+
 func checkJSONKey(mapType reflect.Type) error {
 	key := mapType.Key()
 	isInteger := key.Kind() >= reflect.Int && key.Kind() <= reflect.Uintptr
@@ -27,15 +29,15 @@ func checkJSONKey(mapType reflect.Type) error {
 	case key.Kind() == reflect.String && jsonKeyChecker.forms.reader(key) < 0: // it's written as it is
 		return nil
 	case key.Kind() != reflect.String && !isInteger && shape.TextMethod(key) == "":
-		return refuse(mapType, "use string or integer keys")
+		return refuse(mapType, useSimpleKeys)
 	}
 	w := &walk{checker: jsonKeyChecker, seen: map[place]bool{}}
 	return w.value(key, false)
 }
 
-// checkJSONTags refuses a tag in t that makes encoding/json fail or lose a field. Unlike a [walk], it
-// also looks inside the structs that only decode themselves.
-func checkJSONTags(t reflect.Type, seen map[reflect.Type]bool) error {
+// checkJSONEncoding refuses a tag or a map key in t that makes encoding/json fail or lose a field.
+// Unlike a [walk], it also looks inside the types that only decode themselves.
+func checkJSONEncoding(t reflect.Type, seen map[reflect.Type]bool) error {
 	if seen[t] || shape.JSONMethod(t, true) != "" {
 		return nil
 	}
@@ -43,9 +45,12 @@ func checkJSONTags(t reflect.Type, seen map[reflect.Type]bool) error {
 
 	switch t.Kind() { //nolint:exhaustive // other kinds contain no types
 	case reflect.Pointer:
-		return checkJSONTags(t.Elem(), seen)
+		return checkJSONEncoding(t.Elem(), seen)
 	case reflect.Slice, reflect.Array, reflect.Map:
-		return within("[]", checkJSONTags(t.Elem(), seen))
+		if t.Kind() == reflect.Map && t.Key().Kind() == reflect.Struct && shape.TextMethod(t.Key()) == "" {
+			return refuse(t, useSimpleKeys)
+		}
+		return within("[]", checkJSONEncoding(t.Elem(), seen))
 	case reflect.Struct:
 		for f := range t.Fields() {
 			if shape.Hidden(f) || f.Tag.Get("json") == "-" {
@@ -68,5 +73,5 @@ func checkJSONField(f reflect.StructField, seen map[reflect.Type]bool) error {
 	case tag.IsInline && !f.Anonymous && shape.Opaque(inner):
 		return refuse(f.Type, "remove the embed option from its json tag, which stores only exported fields")
 	}
-	return checkJSONTags(f.Type, seen)
+	return checkJSONEncoding(f.Type, seen)
 }

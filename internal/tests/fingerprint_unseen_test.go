@@ -70,10 +70,10 @@ func TestRetryMatchesARecordThatLacksARenamedAmount(t *testing.T) {
 		money   struct{ cents int }
 		request struct {
 			Fee   money
-			Total money `json:"total_€"`
+			Total money `json:"total€"`
 		}
 	)
-	hashedByEarlierRelease := json.RawMessage(`{"Fee": {"\u0000cents": 30}, "total_€": {}}`)
+	hashedByEarlierRelease := json.RawMessage(`{"Fee": {"\u0000cents": 30}, "total€": {}}`)
 	retry := request{money{30}, money{500}}
 
 	store := stores.Memory(t)
@@ -132,14 +132,14 @@ func TestRemedyForAListedNameThatJSONLacksWorks(t *testing.T) {
 	t.Parallel()
 	type request struct {
 		Customer string
-		Cents    int `json:"amount_€"`
+		Cents    int `json:"amount€"`
 	}
 	op := paymentsOn(t, stores.Memory(t))
 	_, err := chargeOnce[request](op, "paid", idem.WithInputFingerprint("Customer", "Cents"))
-	wantConfigError(t, err, `use one of ["Customer" "amount_€"]`)
+	wantConfigError(t, err, `use one of ["Customer" "amount€"]`)
 
 	payAs(t, op, json.RawMessage(`{"Customer": "ann"}`)) // earlier releases skipped the other field
-	wantReplayOfPayment(t, op, request{"ann", 500}, idem.WithInputFingerprint("Customer", "amount_€"),
+	wantReplayOfPayment(t, op, request{"ann", 500}, idem.WithInputFingerprint("Customer", "amount€"),
 		idem.WithFormerInputFingerprint(func(r request) idem.ExecuteOption { return idem.WithFingerprint(r, "Customer") }))
 }
 

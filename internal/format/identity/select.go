@@ -146,7 +146,7 @@ func (c *jsonCorrector) noteUnseenSelection(v reflect.Value, field string, prese
 			addressable = v.Kind() == reflect.Pointer
 			v = v.Elem()
 		}
-		switch v.Kind() { //nolint:exhaustive // values of other kinds have no members
+		switch v.Kind() {
 		case reflect.Map:
 			in = v.Type()
 			v = c.entryByName(v, name)
@@ -260,9 +260,9 @@ func (c *jsonCorrector) entryByName(v reflect.Value, name string) reflect.Value 
 	if key := v.Type().Key(); key.Kind() == reflect.String {
 		return v.MapIndex(reflect.ValueOf(name).Convert(key))
 	}
-	for key, value := range v.Seq2() {
-		if oldName, ok := oldMapKey(key); ok && c.mapKey(key, oldName) == name {
-			return value
+	for entry := v.MapRange(); entry.Next(); {
+		if oldName, ok := oldMapKey(entry.Key()); ok && c.mapKey(entry.Key(), oldName) == name {
+			return entry.Value()
 		}
 	}
 	return reflect.Value{}

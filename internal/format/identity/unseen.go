@@ -110,7 +110,7 @@ func (c *jsonCorrector) noteFieldsBesideKeys(v reflect.Value, at valueLocation) 
 		return
 	}
 	path := &valuePath{parent: at.path, punctuation: keyPunctuation}
-	for key := range v.Seq() {
+	for _, key := range v.MapKeys() {
 		if key.Kind() == reflect.Interface {
 			key = key.Elem()
 		}
@@ -134,9 +134,13 @@ func mayHideDataInKeys(mapType reflect.Type) bool {
 // noteInvalidText notes text in v that a marshal method may have replaced when it wrote encoded.
 func (c *jsonCorrector) noteInvalidText(v reflect.Value, encoded []byte, path *valuePath) {
 	if invalid, found := shape.FindInvalidText(v, encoded); found {
-		text := path.String() + invalid.Path + " contains invalid UTF-8, which its type's JSON replaces; convert the text to UTF-8"
-		c.unseen = append(c.unseen, UnseenPart{Text: text, In: invalid.In, IsSet: true})
+		c.noteInvalidTextAt(path.String()+invalid.Path, invalid.In)
 	}
+}
+
+func (c *jsonCorrector) noteInvalidTextAt(path string, in reflect.Type) {
+	text := path + " contains invalid UTF-8, which JSON replaces; convert the text to UTF-8"
+	c.unseen = append(c.unseen, UnseenPart{Text: text, In: in, IsSet: true})
 }
 
 // mayHideData reports whether a value of type t, apart from its parts, may have unseen data even

@@ -2,6 +2,8 @@ package identity_test
 
 import (
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -33,7 +35,20 @@ type payee struct {
 }
 
 func (p *payee) MarshalJSON() ([]byte, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return json.Marshal([]any{p.name, string(p.Alias), p.Hash})
+}
+
+// ownedTime's JSON is replaced with its instant.
+type ownedTime struct {
+	time.Time
+
+	owner *Net
+}
+
+func (o ownedTime) MarshalJSONTo(e *jsontext.Encoder) error {
+	return jsonv2.MarshalEncode(e, []any{o.Time, o.owner})
 }
 
 // renaming writes its field under another name.
@@ -69,6 +84,8 @@ func TestDataThatNothingComparesIsNamed(t *testing.T) {
 	wantUnseen(t, "optional.Deadline.Cents because", optional{deadline{Cents: 5}})
 	wantUnseen(t, "link.Next because", link{Next: &link{Cents: 5}})
 	wantUnseen(t, "owned.owner because", owned{owner: &Net{5}})
+	wantUnseen(t, "ownedTime.owner because", ownedTime{owner: &Net{5}})
+	wantUnseen(t, "[].value contains invalid UTF-8", []unexported[json.RawMessage]{{[]byte("\"M\xfcller\"")}})
 	wantUnseen(t, `the listed field "Cents"`, renaming{5}, "id", "Cents")
 	wantUnseen(t, "].Value.name contains invalid UTF-8", of(&payee{name: "M\xfcller"}))
 	wantUnseen(t, "].Value.Alias contains invalid UTF-8", of(&payee{Alias: []byte("M\xfcller")}), "value")

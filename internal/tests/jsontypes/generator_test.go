@@ -87,10 +87,10 @@ func (g *generator) newName(prefix string) string {
 }
 
 func (g *generator) namedType() (t goType, source string) {
-	switch {
-	case g.percent(10):
+	switch g.random.IntN(10) {
+	case 0:
 		t = goType{expr: choose(g, "int", "string"), leaves: 1, isKey: true}
-	case g.percent(10):
+	case 1:
 		t = g.container()
 	default:
 		t = g.structure()

@@ -72,10 +72,24 @@ func (s textSearch) find(v reflect.Value, in reflect.Type) (InvalidText, bool) {
 	return InvalidText{}, false
 }
 
-func declaresJSONMethod(t reflect.Type) bool {
-	method := JSONMethod(t, true)
-	_, isInherited := Provider(t, method)
-	return method != "" && !isInherited
+// methodsFor returns the methods that may encode a t, depending on whether it's addressable.
+func methodsFor(t reflect.Type) []string { return []string{JSONMethod(t, false), JSONMethod(t, true)} }
+
+var declaresJSONMethod = Cached(func(t reflect.Type) bool {
+	if t.Kind() == reflect.Pointer || t.Kind() == reflect.Interface { // the method belongs to what it refers to
+		return false
+	}
+	return slices.ContainsFunc(methodsFor(t), func(method string) bool {
+		_, isInherited := Provider(t, method)
+		return method != "" && !isInherited
+	})
+})
+
+func providesJSONMethod(t reflect.Type, f reflect.StructField) bool {
+	return slices.ContainsFunc(methodsFor(t), func(method string) bool {
+		provider, isInherited := Provider(t, method)
+		return isInherited && provider.Name == f.Name
+	})
 }
 
 func (s textSearch) isRepeated(v reflect.Value, in reflect.Type) bool {
@@ -117,7 +131,7 @@ func (s textSearch) findInFields(v reflect.Value, in reflect.Type) (InvalidText,
 	for _, f := range DataFields(v.Type()) {
 		// A method can write the fields that encoding/json skips. Behind a lock, they may be changing,
 		// so only the text of the method's own struct is read.
-		isSkipped := Hidden(f) || f.Tag.Get("json") == "-"
+		isSkipped := (Hidden(f) || f.Tag.Get("json") == "-") && !providesJSONMethod(v.Type(), f)
 		isOwnText := v.Type() == in && f.Type.Kind() == reflect.String
 		if isSkipped && !isOwnText && (in == nil || hasLock(v.Type())) {
 			continue

@@ -117,7 +117,17 @@ func fillLeaf(v reflect.Value, next func() string) (isLeaf bool) {
 
 func leavesOf(v any) []string { return appendLeaves(nil, reflect.ValueOf(v)) }
 
-func maskedLeavesOf(v any) []string { return slices.Repeat([]string{"9"}, len(leavesOf(v))) }
+// maskedLeavesOf masks only the leaves that are set. A copy may fill an empty unexported field,
+// because types keep caches there.
+func maskedLeavesOf(v any) []string {
+	leaves := leavesOf(v)
+	for i, leaf := range leaves {
+		if leaf != "0" {
+			leaves[i] = "9"
+		}
+	}
+	return leaves
+}
 
 func appendLeaves(leaves []string, value reflect.Value) []string {
 	if !value.IsValid() {
