@@ -85,7 +85,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	t := traits.Traits{
 		LimitsRequests: true, FiltersLists: true, FiltersFailedJobs: true, FiltersUnfinished: true,
-		Requeue: s.requeue, WhyNoExactlyOnce: d.WhyNoExactlyOnce,
+		ScopesToResume: s.scopesToResume, Requeue: s.requeue, WhyNoExactlyOnce: d.WhyNoExactlyOnce,
 		TenantRouting: s.db.tenantRouting, Log: s.db.log,
 	}
 	t.FirstFormat = firstFormatDetector{migrator: &s.migrator}

@@ -1,0 +1,53 @@
+package tests_test
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
+	t.Parallel()
+	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
+		store, key := allstores.Open(t, name), idem.KeyOf(strings.Clone)
+		fail := func(context.Context, string) error { return errBrokerDown }
+		wrap := func(op *idem.Operation, name string, kind idem.WrapOption) func(context.Context, string) (bool, error) {
+			call, err := idem.Wrap(op, name, key, func(ctx context.Context, _ string) (bool, error) {
+				return false, errors.Join(failedStep(ctx, "reserve", nil), errBrokerDown)
+			}, kind)
+			testenv.Must(t, err)
+			return call
+		}
+
+		for _, alias := range []idem.Alias{"events", "events of another service"} {
+			earlier := stores.Operation(t, alias, store, idem.AtLeastOnce)
+			publish, err := idem.Later(earlier, "publish", key, fail)
+			testenv.Must(t, err)
+			testenv.Must(t, errors.Join(publish(t.Context(), "13"), publish(t.Context(), "14"), earlier.Drain(t.Context())))
+			_, _ = wrap(earlier, "charge", idem.UntilDone())(t.Context(), "order-7")
+			_, _ = wrap(earlier, "export", idem.Resumable())(t.Context(), "report-1")
+		}
+
+		renamed := stores.Operation(t, "events", store, idem.AtLeastOnce)
+		testenv.Must(t, testenv.ErrorOf(idem.Later(renamed, "send", key, fail)))
+		wrap(renamed, "export", idem.Resumable())
+
+		backlogs, err := core.Of(renamed).Backlogs(t.Context())
+		testenv.Must(t, err)
+		got := map[string]int{}
+		for _, b := range backlogs {
+			got[b.Name] = b.Calls
+		}
+		if want := map[string]int{"send": 0, "publish": 2, "charge": 1}; !maps.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
+}
