@@ -135,13 +135,16 @@ func holdsPointer(t reflect.Type) bool {
 // itself checks a type that has methods to encode or decode itself.
 func (w *walk) itself(t reflect.Type, address bool) error {
 	out, in := w.forms.writer(t), w.forms.reader(t)
+	if !w.copies && address && !w.forms.match(out, in) { // encoding/json then picks among the pointer's methods
+		out = w.forms.writer(reflect.PointerTo(t))
+	}
 	switch {
 	case out < 0 && w.forms[in].encoding() == jsonForm.encoding() && !shape.Opaque(t):
 		// The structs of SDKs have only this method, which also reads what encoding/json writes for
 		// their fields. Append checks that.
 		w.dynamic = true
 		return nil
-	case out < 0 || in < 0 || w.forms[out].encoding() != w.forms[in].encoding():
+	case !w.forms.match(out, in):
 		return refuse(t, fmt.Sprintf("give it a matching pair of methods (encoding: %s, decoding: %s)", w.method(out, true), w.method(in, false)))
 	case !w.copies && !address && !t.Implements(w.forms[out].writer):
 		return refuse(t, "give "+w.method(out, true)+" a value receiver, because the codec cannot call a pointer method inside a map")
@@ -154,7 +157,9 @@ func (w *walk) itself(t reflect.Type, address bool) error {
 			return refuse(t, "give the embedded field a name, because its method encodes the whole struct and omits "+f.Name)
 		}
 	}
-	if pair := w.forms[out]; pair.olderWriterName != "" && shape.Declares(t, pair.olderWriterName) {
+	// The type's own decoding method expects what its own encoding method writes.
+	pair := w.forms[out]
+	if pair.olderWriterName != "" && shape.Declares(t, pair.olderWriterName) && shape.Declares(t, w.forms[in].readerName) {
 		return refuse(t, "give it its own "+pair.writerName+", because the one that it inherits is called instead of "+pair.olderWriterName)
 	}
 	return nil

@@ -37,7 +37,24 @@ func (c *streamedCents) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 }
 
 func (d dayKey) MarshalText() ([]byte, error) { return []byte(d.Format(time.DateOnly)), nil }
-func (*sdkHold) UnmarshalJSON([]byte) error   { return nil }
+func (d *dayKey) UnmarshalText(text []byte) (err error) {
+	d.Time, err = time.Parse(time.DateOnly, string(text))
+	return err
+}
+
+func (*sdkHold) UnmarshalJSON([]byte) error { return nil }
+
+// In both of these types, encoding/json ignores the first method.
+type (
+	quotedNumber struct{ json.Number }
+	labeledCents struct{ Cents int }
+)
+
+func (n quotedNumber) MarshalJSON() ([]byte, error) { return json.Marshal(n.String()) }
+
+func (labeledCents) AppendText(b []byte) ([]byte, error) { return append(b, "cents"...), nil }
+func (c *labeledCents) MarshalJSON() ([]byte, error)     { return json.Marshal(c.Cents) }
+func (c *labeledCents) UnmarshalJSON(data []byte) error  { return json.Unmarshal(data, &c.Cents) }
 
 func TestJSONRefusesMethodsAndTagsThatLoseData(t *testing.T) {
 	t.Parallel()
@@ -72,7 +89,8 @@ func TestJSONRefusesMethodsAndTagsThatLoseData(t *testing.T) {
 func TestJSONAcceptsMatchingNewMethods(t *testing.T) {
 	t.Parallel()
 	for _, value := range []any{
-		streamedCents{}, wrappedCents{}, dayKey{}, json.Number(""), struct{ json.Number }{}, map[json.Number]int{}, map[netip.Addr]int{}, map[time.Time]int{},
+		streamedCents{}, wrappedCents{}, dayKey{}, quotedNumber{}, labeledCents{},
+		json.Number(""), struct{ json.Number }{}, map[json.Number]int{}, map[netip.Addr]int{}, map[time.Time]int{},
 	} {
 		if err := checkJSONType(value); err != nil {
 			t.Errorf("%T: %v", value, err)
