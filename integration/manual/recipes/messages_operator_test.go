@@ -15,9 +15,10 @@ import (
 func TestMessageAboutARecordedFailureGetsASagasFundsReleased(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		usesCommand, usesCode bool
-		wantLedger            string
+		usesCommand, usesCode, namesError bool
+		wantLedger                        string
 	}{
+		"named the error":      {namesError: true, wantLedger: "reserve, release"},
 		"followed the help":    {usesCode: true, wantLedger: "reserve, release"},
 		"followed the warning": {usesCommand: true, usesCode: true, wantLedger: "reserve, release"},
 		"ignored":              {usesCommand: true, wantLedger: "reserve"},
@@ -38,6 +39,9 @@ func TestMessageAboutARecordedFailureGetsASagasFundsReleased(t *testing.T) {
 				expectAdvice(t, printed, "won't release its funds", "call Operation.Resolve or Correct from your code")
 				g.resume(time.Hour, 1, g.payouts)
 				record = payments.Correct
+			}
+			if c.namesError {
+				s.idem("resolve", reference, "--failed", "no funds", "--error", "declined", "--yes", "--why", "the provider's export")
 			}
 			if c.usesCode {
 				seen, _, err := payments.Inspect(g.ctx, reference)
