@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"io"
 	"reflect"
 
@@ -13,11 +14,13 @@ import (
 // rows is a query's complete result. Because it's read up front, a crash never finds the real
 // connection busy.
 type rows struct {
+	conn    *conn
 	columns []*sql.ColumnType
+	current []any
 	unread  [][]any
 }
 
-func readAll(ctx context.Context, from sender, s sqlsim.Statement) (*rows, error) {
+func (c *conn) readAll(ctx context.Context, from sender, s sqlsim.Statement) (*rows, error) {
 	source, err := from.QueryContext(ctx, s.Text, s.Args...)
 	if err != nil {
 		return nil, err
@@ -28,7 +31,7 @@ func readAll(ctx context.Context, from sender, s sqlsim.Statement) (*rows, error
 	if err != nil {
 		return nil, err
 	}
-	all := &rows{columns: columns}
+	all := &rows{conn: c, columns: columns}
 	for source.Next() {
 		row, targets := make([]any, len(columns)), make([]any, len(columns))
 		for i := range row {
@@ -50,16 +53,27 @@ func (r *rows) Columns() []string {
 	return names
 }
 
-func (r *rows) Next(into []driver.Value) error {
+var _ driver.RowsColumnScanner = (*rows)(nil)
+
+func (r *rows) NextRow() error {
 	if len(r.unread) == 0 {
 		return io.EOF
 	}
-	for i, value := range r.unread[0] {
-		into[i] = value
-	}
-	r.unread = r.unread[1:]
+	r.current, r.unread = r.unread[0], r.unread[1:]
 	return nil
 }
+
+func (r *rows) ScanColumn(scanCtx driver.ScanContext, i int, dest any) error {
+	if needsClient(dest) {
+		if isPgx, err := r.conn.scanWithPgx(r.columns[i], r.current[i], dest); isPgx || err != nil {
+			return err
+		}
+	}
+	return sql.ConvertAssign(scanCtx, dest, r.current[i])
+}
+
+// Next is never called, because database/sql prefers NextRow.
+func (*rows) Next([]driver.Value) error { return errors.ErrUnsupported }
 
 func (*rows) Close() error { return nil }
 

@@ -30,7 +30,7 @@ func (c *conn) QueryContext(ctx context.Context, text string, args []driver.Name
 	var result *rows
 	err := c.run(ctx, s, func(ctx context.Context, to sender) sqlsim.Result {
 		var err error
-		if result, err = readAll(ctx, to, s); err != nil {
+		if result, err = c.readAll(ctx, to, s); err != nil {
 			return sqlsim.Result{Err: err}
 		}
 		// A write with RETURNING returns each row that it changed, but without columns, there's no
