@@ -5,7 +5,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
@@ -41,19 +40,7 @@ func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
 				req.Header().Set(header, key)
 			}
 			res, err := next(ctx, req)
-			if reason := rpc.ReasonOf(protocol{}.Status(err)); reason != nil {
-				return res, &remoteError{error: err, idemErr: reason}
-			}
-			return res, err
+			return res, rpc.WithReason(err, protocol{}.Status(err))
 		}
 	})
 }
-
-// remoteError is an error of the server together with its reason.
-type remoteError struct {
-	error
-
-	idemErr *idem.Error
-}
-
-func (e *remoteError) Unwrap() []error { return []error{e.error, e.idemErr} }

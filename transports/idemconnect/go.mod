@@ -7,17 +7,12 @@ require (
 	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
 	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270108091122-09c11c361d9e
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5
-	google.golang.org/grpc v1.86.0
 	google.golang.org/protobuf v1.36.12
 )
 
 require (
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
 	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
-	go.uber.org/goleak v1.3.0 // indirect
-	golang.org/x/net v0.65.0 // indirect
-	golang.org/x/sys v0.51.0 // indirect
-	golang.org/x/text v0.45.0 // indirect
 )
 
 replace github.com/idem-go/idem => ../..

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"sync"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
+	connect2 "connectrpc.com/connect/v2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	pb "google.golang.org/grpc/interop/grpc_testing"
@@ -84,7 +86,7 @@ func setCost(_ context.Context, _ *pb.SimpleRequest, setTrailer func(string)) (*
 func TestOrdinaryHandlerBehavesAsWithoutIdem(t *testing.T) {
 	t.Parallel()
 	for name, h := range ordinaryHandlers {
-		for _, p := range []protocol{nativeGRPC, "connect-json", "connect-grpc"} {
+		for _, p := range []protocol{nativeGRPC, "connect-json", "connect-grpc", "connect2-json", "connect2-grpc"} {
 			t.Run(name+"/"+string(p), func(t *testing.T) {
 				t.Parallel()
 				without := p.observe(t, nil, h.serve, "")
@@ -105,7 +107,7 @@ func TestOrdinaryHandlerBehavesAsWithoutIdem(t *testing.T) {
 
 func TestNilResponseIsReplayedWithoutRunningTheHandlerAgain(t *testing.T) {
 	t.Parallel()
-	for _, p := range []protocol{nativeGRPC, "connect-json"} {
+	for _, p := range []protocol{nativeGRPC, "connect-json", "connect2-json"} {
 		op, runs := operation(t, stores.Memory(t), idem.AtLeastOnce), 0
 		refund := func(context.Context, *pb.SimpleRequest, func(string)) (*pb.SimpleResponse, error) {
 			runs++
@@ -211,7 +213,10 @@ func (p protocol) observeConnect(ctx context.Context, t *testing.T, op *idem.Ope
 		res.Trailer()["Cost"] = costs
 		return res, err
 	}
-	handler := connect.NewUnaryHandler(unary, handle, options...)
+	var handler http.Handler = connect.NewUnaryHandler(unary, handle, options...)
+	if p.isConnect2() {
+		handler = ordinaryConnect2(t, op, serve)
+	}
 	server := httptest.NewUnstartedServer(handler)
 	server.EnableHTTP2 = true
 	server.StartTLS()
@@ -226,4 +231,17 @@ func (p protocol) observeConnect(ctx context.Context, t *testing.T, op *idem.Ope
 		return connect.CodeOf(err).String()
 	}
 	return fmt.Sprintf("OK %q, cost %v", res.Msg.GetPayload().GetBody(), res.Trailer().Values("Cost"))
+}
+
+func ordinaryConnect2(t *testing.T, op *idem.Operation, serve unaryHandler) http.Handler {
+	t.Helper()
+	var procedures map[string]*idem.Operation
+	if op != nil {
+		procedures = map[string]*idem.Operation{unary: op}
+	}
+	return protectConnect2(t, procedures, []sharedOption{withOptionalKey()},
+		connect2Method(unary, &pb.SimpleRequest{}, func(ctx context.Context, r *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			call, _ := connect2.CallInfoForServerContext(ctx)
+			return serve(ctx, r, func(cost string) { call.ResponseTrailer().Add("Cost", cost) })
+		}))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
@@ -30,6 +31,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemconnect"
+	"github.com/idem-go/idem/transports/idemconnect2"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -68,7 +70,7 @@ var transferType = func() protoreflect.MessageDescriptor {
 }()
 
 func withKeyField(path string) sharedOption {
-	return sharedOption{idemgrpc.WithKeyField(path), idemconnect.WithKeyField(path)}
+	return sharedOption{idemgrpc.WithKeyField(path), idemconnect.WithKeyField(path), idemconnect2.WithKeyField(path)}
 }
 
 // transfers is a server that numbers the transfers it makes, along with a client.
@@ -88,7 +90,7 @@ func (p protocol) serveTransfers(t *testing.T, op *idem.Operation, opts ...share
 	if p == nativeGRPC {
 		s.serveGRPC(op, opts)
 	} else {
-		s.serveConnect(op, opts, connectProtocols[p])
+		s.serveConnect(op, opts, p)
 	}
 	return s
 }
@@ -127,7 +129,7 @@ func (s *transfers) serveGRPC(op *idem.Operation, shared []sharedOption) {
 	}
 }
 
-func (s *transfers) serveConnect(op *idem.Operation, shared []sharedOption, client []connect.ClientOption) {
+func (s *transfers) serveConnect(op *idem.Operation, shared []sharedOption, p protocol) {
 	opts := []idemconnect.Option{idemconnect.WithoutPrincipal()}
 	for _, o := range shared {
 		opts = append(opts, o.connect)
@@ -135,14 +137,19 @@ func (s *transfers) serveConnect(op *idem.Operation, shared []sharedOption, clie
 	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{sendTransfer: op}, opts...)
 	testenv.Must(s.t, err)
 
-	server := httptest.NewServer(connect.NewUnaryHandlerSimple(sendTransfer, s.handle, connect.WithInterceptors(protect),
+	var handler http.Handler = connect.NewUnaryHandlerSimple(sendTransfer, s.handle, connect.WithInterceptors(protect),
 		connect.WithRequestInitializer(func(_ connect.Spec, req any) error {
 			*req.(*dynamicpb.Message) = *dynamicpb.NewMessage(transferType)
 			return nil
-		})))
+		}))
+	if p.isConnect2() {
+		handler = protectConnect2(s.t, map[string]*idem.Operation{sendTransfer: op}, shared,
+			connect2Method(sendTransfer, dynamicpb.NewMessage(transferType), s.handle))
+	}
+	server := httptest.NewServer(handler)
 	s.t.Cleanup(server.Close)
 	s.invoke = func(ctx context.Context, req *dynamicpb.Message) (*pb.SimpleResponse, error) {
-		return callConnect[pb.SimpleResponse](ctx, connectClient{server: server, options: client}, sendTransfer, req, nil)
+		return callConnect[pb.SimpleResponse](ctx, connectClient{server: server, options: connectProtocols[p]}, sendTransfer, req, nil)
 	}
 }
 
@@ -182,7 +189,7 @@ func eachKeyFieldCase(t *testing.T, test func(*testing.T, keyFieldCase)) {
 	t.Helper()
 	formats := map[string]string{"request_id": "request_id: %q", "optional_id": "optional_id: %q", "origin.request_id": "origin { request_id: %q }"}
 	for g, store := range map[idem.Guarantee]testenv.Name{idem.AtLeastOnce: stores.InMemory, idem.AtMostOnce: stores.InMemory, idem.ExactlyOnce: testenv.SQLite} {
-		for _, p := range []protocol{nativeGRPC, "connect", "connect-json"} {
+		for _, p := range []protocol{nativeGRPC, "connect", "connect-json", "connect2", "connect2-json"} {
 			for path, format := range formats {
 				t.Run(fmt.Sprintf("%v/%s/%s", g, p, path), func(t *testing.T) {
 					t.Parallel()
@@ -253,7 +260,7 @@ func TestOptionalKeyFieldRepeatsOnlyCallsWithoutAnyKey(t *testing.T) {
 
 func TestKeyFieldIsIgnoredWithoutTheOption(t *testing.T) {
 	t.Parallel()
-	for _, p := range []protocol{nativeGRPC, "connect"} {
+	for _, p := range []protocol{nativeGRPC, "connect", "connect2"} {
 		s := p.serveTransfers(t, operation(t, stores.Memory(t), idem.AtLeastOnce))
 		s.expect("KEY_MISSING: missing idempotency key; send it as idempotency-key", `request_id: "t-1"`)
 		s.expect("transfer 1", `request_id: "t-1"`, "m-1")
@@ -263,7 +270,7 @@ func TestKeyFieldIsIgnoredWithoutTheOption(t *testing.T) {
 
 func TestUnprotectedMethodNeedsNoKeyField(t *testing.T) {
 	t.Parallel()
-	for _, p := range []protocol{nativeGRPC, "connect"} {
+	for _, p := range []protocol{nativeGRPC, "connect", "connect2"} {
 		s := p.serve(t, operation(t, stores.Memory(t), idem.AtLeastOnce), withKeyField("response_status.message"))
 		testenv.Must(t, testenv.ErrorOf(s.client.EmptyCall(t.Context(), &pb.Empty{})))
 	}

@@ -4,21 +4,25 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 
 	"connectrpc.com/connect"
+	connect2 "connectrpc.com/connect/v2"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/transports/idemconnect"
+	"github.com/idem-go/idem/transports/idemconnect2"
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
@@ -32,30 +36,43 @@ var connectProtocols = map[protocol][]connect.ClientOption{
 	"connect-json":    {connect.WithProtoJSON()},
 	"connect-grpc":    {connect.WithGRPC()},
 	"connect-grpcweb": {connect.WithGRPCWeb()},
+
+	"connect2-json":    {connect.WithProtoJSON()},
+	"connect2-grpc":    {connect.WithGRPC()},
+	"connect2-grpcweb": {connect.WithGRPCWeb()},
 }
 
-// sharedOption is an option that both interceptors have.
+// sharedOption is an option that all interceptors have.
 type sharedOption struct {
-	grpc    idemgrpc.Option
-	connect idemconnect.Option
+	grpc     idemgrpc.Option
+	connect  idemconnect.Option
+	connect2 idemconnect2.Option
 }
 
 func withOptionalKey() sharedOption {
-	return sharedOption{idemgrpc.WithOptionalKey(), idemconnect.WithOptionalKey()}
+	return sharedOption{idemgrpc.WithOptionalKey(), idemconnect.WithOptionalKey(), idemconnect2.WithOptionalKey()}
 }
 
 func withScope(name string, methods ...string) sharedOption {
-	return sharedOption{idemgrpc.WithScope(name, methods...), idemconnect.WithScope(name, methods...)}
+	return sharedOption{idemgrpc.WithScope(name, methods...), idemconnect.WithScope(name, methods...), idemconnect2.WithScope(name, methods...)}
 }
 
 func withRollback(f func(codes.Code) bool) sharedOption {
-	return sharedOption{idemgrpc.WithRollback(f), idemconnect.WithRollback(func(c connect.Code) bool { return f(codes.Code(c)) })}
+	return sharedOption{
+		idemgrpc.WithRollback(f),
+		idemconnect.WithRollback(func(c connect.Code) bool { return f(codes.Code(c)) }),
+		idemconnect2.WithRollback(func(c connect2.Code) bool { return f(codes.Code(c)) }),
+	}
 }
 
 func withPrincipal(f func(context.Context) (string, error)) sharedOption {
 	return sharedOption{idemgrpc.WithPrincipal(f), idemconnect.WithPrincipal(func(ctx context.Context, r connect.AnyRequest) (string, error) {
 		principal, err := f(metadata.NewIncomingContext(ctx, metadata.MD(r.Header())))
 		return principal, connectError(err)
+	}), idemconnect2.WithPrincipal(func(ctx context.Context, _ proto.Message) (string, error) {
+		call, _ := connect2.CallInfoForServerContext(ctx)
+		principal, err := f(metadata.NewIncomingContext(ctx, maps.Collect(call.RequestHeader().All())))
+		return principal, connect2Error(err)
 	})}
 }
 
@@ -71,13 +88,20 @@ func (p protocol) serve(t *testing.T, op *idem.Operation, opts ...sharedOption) 
 		return serve(t, op, forGRPC...)
 	}
 
-	protect, err := idemconnect.Interceptor(map[string]*idem.Operation{unary: op, cacheable: op}, forConnect...)
+	s := &service{t: t}
+	procedures := map[string]*idem.Operation{unary: op, cacheable: op}
+	if p.isConnect2() {
+		return s.listen(p, protectConnect2(t, procedures, opts,
+			connect2Method(pb.TestService_EmptyCall_FullMethodName, &pb.Empty{}, s.EmptyCall),
+			connect2Method(unary, &pb.SimpleRequest{}, s.UnaryCall), connect2Method(cacheable, &pb.SimpleRequest{}, s.UnaryCall)))
+	}
+
+	protect, err := idemconnect.Interceptor(procedures, forConnect...)
 	testenv.Must(t, err)
 	options := connect.WithHandlerOptions(connect.WithRecover(func(_ context.Context, _ connect.Spec, _ http.Header, value any) error {
 		return connect.NewError(connect.CodeInternal, fmt.Errorf("recovered %v", value))
 	}), connect.WithInterceptors(protect))
 
-	s := &service{t: t}
 	mux := http.NewServeMux()
 	mux.Handle(pb.TestService_EmptyCall_FullMethodName, connect.NewUnaryHandlerSimple(pb.TestService_EmptyCall_FullMethodName, s.EmptyCall, options))
 	for _, procedure := range []string{unary, cacheable} {
@@ -86,11 +110,14 @@ func (p protocol) serve(t *testing.T, op *idem.Operation, opts ...sharedOption) 
 			return res, connectError(err)
 		}, options))
 	}
+	return s.listen(p, mux)
+}
 
-	server := httptest.NewUnstartedServer(mux)
+func (s *service) listen(p protocol, handler http.Handler) *service {
+	server := httptest.NewUnstartedServer(handler)
 	server.EnableHTTP2 = true
 	server.StartTLS()
-	t.Cleanup(server.Close)
+	s.t.Cleanup(server.Close)
 	s.client = connectClient{server: server, options: connectProtocols[p]}
 	return s
 }

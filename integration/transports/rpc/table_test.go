@@ -23,14 +23,14 @@ import (
 	"github.com/idem-go/idem/transports/idemgrpc"
 )
 
-// TestRules checks the rules that idemgrpc and idemconnect share, with each store and guarantee.
+// TestRules checks the rules that idemgrpc, idemconnect, and idemconnect2 share, with each store and guarantee.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, []testenv.Name{stores.InMemory, testenv.SQLite, testenv.Postgres, testenv.Redis}, func(t *testing.T, store testenv.Name) {
 		t.Helper()
-		protocols := []protocol{nativeGRPC, "connect"}
+		protocols := []protocol{nativeGRPC, "connect", "connect2"}
 		if store == stores.InMemory { // the store makes no difference to the other protocols of Connect
-			protocols = append(protocols, "connect-json", "connect-grpc", "connect-grpcweb")
+			protocols = append(protocols, "connect-json", "connect-grpc", "connect-grpcweb", "connect2-json", "connect2-grpc", "connect2-grpcweb")
 		}
 		shared := allstores.Open(t, store)
 		rules := maps.Clone(answerRules)
@@ -147,11 +147,15 @@ var answerRules = map[string]rule{
 			s.call(key, "500")
 			return s.call(key, "500")
 		}
+		message := "declined"
+		if p.isConnect2() { // it never sends the message of such an error
+			message = ""
+		}
 		if a := fails("domain", idem.Permanent(errors.New("declined"))); g == idem.ExactlyOnce { // the transaction was rolled back
 			if a.body != "done" {
 				t.Errorf("got %+v, want the body \"done\"", a)
 			}
-		} else if a.status.Code() != codes.Unknown || a.status.Message() != "declined" || !a.replayed || s.runs.Load() != 1 {
+		} else if a.status.Code() != codes.Unknown || a.status.Message() != message || !a.replayed || s.runs.Load() != 1 {
 			t.Errorf("a domain failure was not replayed: %+v after %d runs", a, s.runs.Load())
 		}
 		if a := fails("timeout", context.DeadlineExceeded); g == idem.AtMostOnce {

@@ -30,7 +30,7 @@ func TestSuccessWithInvalidUTF8RunsAgainOnlyAfterARollback(t *testing.T) {
 		"committed transaction":   {guarantee: idem.AtLeastOnce, endOwnTransaction: (*sql.Tx).Commit, wantRuns: 1},
 		"rolled back transaction": {guarantee: idem.AtLeastOnce, endOwnTransaction: (*sql.Tx).Rollback, wantRuns: 2},
 	} {
-		for _, p := range []protocol{nativeGRPC, "connect-json", "connect-grpc"} {
+		for _, p := range []protocol{nativeGRPC, "connect-json", "connect-grpc", "connect2-json", "connect2-grpc"} {
 			t.Run(fmt.Sprint(name, "/", p), func(t *testing.T) {
 				t.Parallel()
 				store, db := allstores.SQL(t, testenv.SQLite)

@@ -3,11 +3,15 @@ package guide
 import (
 	"context"
 
+	"connectrpc.com/connect/v2"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/tools/docs/code/pb"
+	"github.com/idem-go/idem/tools/docs/code/pbconnect"
+	"github.com/idem-go/idem/transports/idemconnect2"
 	"github.com/idem-go/idem/transports/idemgrpc"
 	"github.com/idem-go/idem/transports/idemmcp"
 )
@@ -15,10 +19,13 @@ import (
 type Payment struct{ Cents int }
 
 var (
-	payments     *idem.Operation
-	recoverer    grpc.UnaryServerInterceptor
-	authenticate grpc.UnaryServerInterceptor
-	tenantOf     func(context.Context) (string, error)
-	server       *mcp.Server
-	pay          func(context.Context, *mcp.CallToolRequest, Payment) (*mcp.CallToolResult, string, error)
+	payments      *idem.Operation
+	recoverer     grpc.UnaryServerInterceptor
+	authenticate  grpc.UnaryServerInterceptor
+	tenantOf      func(context.Context) (string, error)
+	recoverPanics connect.ServerInterceptor
+	checkToken    connect.ServerInterceptor
+	customerOf    func(context.Context, proto.Message) (string, error)
+	server        *mcp.Server
+	pay           func(context.Context, *mcp.CallToolRequest, Payment) (*mcp.CallToolResult, string, error)
 )

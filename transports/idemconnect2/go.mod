@@ -1,0 +1,20 @@
+module github.com/idem-go/idem/transports/idemconnect2
+
+go 1.27.0
+
+require (
+	connectrpc.com/connect/v2 v2.0.2
+	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270108091122-09c11c361d9e
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5
+	google.golang.org/protobuf v1.36.12
+)
+
+require (
+	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect
+	github.com/vmihailenco/tagparser/v2 v2.0.0 // indirect
+)
+
+replace github.com/idem-go/idem => ../..
+
+replace github.com/idem-go/idem/transports/internal/rpc => ../internal/rpc
