@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stripe/stripe-go/v85"
+	"github.com/stripe/stripe-go/v87"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/stripe/stripe-go/v85"
+	"github.com/stripe/stripe-go/v87"
 )
 
 // These are the ways in which a refund can begin, other than by succeeding.

@@ -16,8 +16,8 @@ func TestChargeRequestNeverChanges(t *testing.T) {
 	t.Parallel()
 	const (
 		key  = "e77b34d2-f053-8531-9824-8f9a2bb032b4"
-		form = "amount=900&confirm=true&currency=usd&metadata%5Bidempotency_key%5D=" + key +
-			"&payment_method=good&payment_method_types%5B0%5D=card&use_stripe_sdk=true"
+		form = "allowed_payment_method_types%5B0%5D=card&amount=900&confirm=true&currency=usd&metadata%5Bidempotency_key%5D=" + key +
+			"&payment_method=good&use_stripe_sdk=true"
 	)
 	withStripe(t, func(f *stripeFixture) {
 		f.click(goodCard)
@@ -29,6 +29,25 @@ func TestChargeRequestNeverChanges(t *testing.T) {
 				f.t.Errorf("Stripe received %s with the key %s, want %s with %s", saved.form.Encode(), gotKey, form, key)
 			}
 		}
+	})
+}
+
+// Before v87, stripe-go sent payment_method_types, so Stripe rejects such an order's retries.
+func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheReconciler(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
+		for _, saved := range f.stripe.keys {
+			saved.form.Del("allowed_payment_method_types[0]")
+			saved.form.Set("payment_method_types[0]", "card")
+		}
+		f.click(goodCard)
+		f.runJobAfter(time.Minute)
+		f.want("pending", "900 on charged-then-500")
+
+		f.runJobAfter(rerunWindow + time.Minute)
+		f.runJobAfter(reconcileAfter + time.Minute)
+		f.want("paid", "900 on charged-then-500")
 	})
 }
 

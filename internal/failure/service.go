@@ -45,7 +45,7 @@ var httpStatusPaths = []string{
 // httpStatusInTextPattern matches Stripe's and Twilio's errors for a response that isn't JSON, such
 // as a load balancer's error page.
 var httpStatusInTextPattern = regexp.MustCompile(
-	`^(?:Couldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
+	`^(?:[Cc]ouldn't deserialize JSON \(response status|error decoding the response for an HTTP error code): ([45]\d\d)`)
 
 // httpStatus returns the status from 400 to 599 that err carries, or 0.
 func httpStatus(err error) int {

@@ -19,7 +19,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
 	"github.com/plutov/paypal/v4"
-	"github.com/stripe/stripe-go/v85"
+	"github.com/stripe/stripe-go/v87"
 	twilio "github.com/twilio/twilio-go/client"
 	"google.golang.org/api/googleapi"
 	"google.golang.org/grpc"
