@@ -47,7 +47,7 @@ func (*sdkHold) UnmarshalJSON([]byte) error { return nil }
 // In both of these types, encoding/json ignores the first method.
 type (
 	quotedNumber struct{ json.Number }
-	labeledCents struct{ Cents int }
+	labeledCents struct{ Cents int } //nolint:recvcheck // the mixed receivers are the point
 )
 
 func (n quotedNumber) MarshalJSON() ([]byte, error) { return json.Marshal(n.String()) }
