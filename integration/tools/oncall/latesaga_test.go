@@ -3,7 +3,6 @@ package oncall_test
 import (
 	"context"
 	"net/http"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/servers/bubblestore"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -26,15 +26,10 @@ func TestUnfinishedSagaContinuesFromASettledStepAfterItsWindow(t *testing.T) {
 		before := s.record()
 		time.Sleep(2 * shortWindow)
 
-		record := openConsole(t, store).find("p7").want(http.StatusOK, ">unfinished<")
-		record.submit("action", "not-run").want(http.StatusOK, "rerun window has ended")
+		record := openConsole(t, store).find("p7").want(http.StatusOK, ">unknown<")
 		record = record.submit("action", "step-succeeded", "result", `{"ID":"tr_1","Cents":500}`, "override", "yes").submit()
 		record.submit("action", "failed", "failure", "declined").want(http.StatusUnprocessableEntity, "continue the call instead")
-		confirmation := record.submit("action", "not-run")
-		if strings.Contains(confirmation.body, "rerun window has ended") {
-			t.Error("the page says that the call won't continue")
-		}
-		confirmation.submit().want(http.StatusOK, "The call continues", "<dd>AtLeastOnce</dd>")
+		record.submit("action", "not-run").submit().want(http.StatusOK, "The call continues", "<dd>AtLeastOnce</dd>")
 
 		if after := s.record(); after.Status != admin.Unfinished || after.ClaimedAt.Sub(before.ClaimedAt).Abs() > time.Millisecond {
 			t.Errorf("got %+v, want an unfinished call that began at %v", after, before.ClaimedAt)
@@ -44,14 +39,27 @@ func TestUnfinishedSagaContinuesFromASettledStepAfterItsWindow(t *testing.T) {
 	})
 }
 
-func TestNotRunWithoutASettledStepDoesNotLiftAnUnfinishedSagasWindow(t *testing.T) {
+func TestNotRunForASagaThatWasStillUnfinishedDoesNotLiftItsWindow(t *testing.T) {
 	t.Parallel()
-	onEveryStore(t, func(t *testing.T, store driver.Driver) {
-		t.Helper()
-		s := start(t, store, reservePayAndBook, idem.WithRerunWindow(shortWindow))
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		s := start(t, store, reservePayAndBook, idem.WithRerunWindow(time.Hour))
 		wantError(t, s.call(), errTimeout, "")
-		time.Sleep(2 * shortWindow)
-		wantError(t, s.proceed(), idem.ErrOutcomeUnknown, "")
+		testenv.Must(t, s.resolve(idem.NotRun()))
+		time.Sleep(2 * time.Hour)
+		wantError(t, s.call(), idem.ErrOutcomeUnknown, "")
+		s.wantEffects("reserve", "pay")
+	})
+}
+
+func TestNotRunFromAPageThatPredatesTheEndOfTheWindowIsRefused(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		s := start(t, store, reservePayAndBook, idem.WithRerunWindow(time.Hour))
+		wantError(t, s.call(), errTimeout, "")
+		confirmation := openConsole(t, store).find("p7").want(http.StatusOK, ">unfinished<").submit("action", "not-run")
+		time.Sleep(2 * time.Hour)
+		confirmation.submit().want(http.StatusConflict, "changed")
+		wantError(t, s.call(), idem.ErrOutcomeUnknown, "")
 		s.wantEffects("reserve", "pay")
 	})
 }

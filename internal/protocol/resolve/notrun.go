@@ -39,8 +39,8 @@ func (t *Target) checkNotCommitted(ctx context.Context, rec *driver.Record, from
 // needsHold reports whether p has to go through [engine.Engine.PrepareOverdue].
 //
 // Besides an overdue record, that's so for a call that continues from a settled step. Its rerun
-// window may have ended although its record doesn't show that, as while it's unfinished, and it would
-// then stop again. Settling the step accounted for all of its runs, so one more is safe.
+// window may have ended although its record doesn't show that, as when its owner lacks the mark, and it
+// would then stop again. Settling the step accounted for all of its runs, so one more is safe.
 func (t *Target) needsHold(ctx context.Context, rec *driver.Record, p driver.ResolveParams) (bool, error) {
 	if _, canResolve := driver.As[driver.Resolver](t.Driver); !canResolve {
 		return false, nil
