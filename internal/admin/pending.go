@@ -175,7 +175,7 @@ func (s *Store) withLastErrors(ctx context.Context, records []driver.Record) (Fa
 }
 
 // RunPendingCalls has Resume run calls from [Store.PendingCalls] without their backoff, and returns how
-// many it changed. It leaves out those with a Skip reason, and any that ran since they were listed. If a
+// many it changed. It leaves out those with a Skip reason, and any that ended since they were listed. If a
 // record can't be changed, it continues with the others and returns the first error.
 func (s *Store) RunPendingCalls(ctx context.Context, calls FailedCalls, why Reason) (changed int, err error) {
 	if err := why.check(); err != nil || len(calls) == 0 {

@@ -10,7 +10,7 @@ import (
 )
 
 // RunNow makes an unfinished resumable call due, and has Resume run it without a backoff. applied is
-// false if the call changed since it was read, is running, is already due for this reason, or has an
+// false if the call has ended since it was read, is running, is already due for this reason, or has an
 // unknown outcome. RunNow returns [errors.ErrUnsupported] if the driver can't do this.
 //
 // It claims the key and releases it unused, under an owner that Resume recognizes. A job's retry uses
@@ -20,9 +20,10 @@ func RunNow(ctx context.Context, d driver.Driver, call *driver.Record) (applied 
 	if !d.Capabilities().Features.Has(driver.FeatureNotBegun) {
 		return false, errors.ErrUnsupported
 	}
-	// A list can be hours old by the time an operator confirms it, and a claim can't name a fence.
+	// A list can be hours old by the time an operator confirms it. A call that failed again meanwhile still
+	// needs to run, so its fence may differ.
 	seen, err := Inspect(ctx, d, call.Key)
-	if err != nil || seen.Record.Fence != call.Fence || !canRunNow(&seen.Record) {
+	if err != nil || seen.Record.Generation != call.Generation || !canRunNow(&seen.Record) {
 		return false, err
 	}
 

@@ -17,6 +17,7 @@ import (
 func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, allstores.Databases, func(t *testing.T, name testenv.Name) {
+		t.Helper()
 		store, key := allstores.Open(t, name), idem.KeyOf(strings.Clone)
 		fail := func(context.Context, string) error { return errBrokerDown }
 		wrap := func(op *idem.Operation, name string, kind idem.WrapOption) func(context.Context, string) (bool, error) {

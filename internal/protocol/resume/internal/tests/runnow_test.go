@@ -30,12 +30,13 @@ func TestRunNowSkipsOnePause(t *testing.T) {
 				p, cards := start(t, store), newProvider()
 				pay := p.wrap("charge", cards, kind)
 				_ = pay("order-1")
+				listed := onlyRecord(t, store, "order-1")
 				time.Sleep(time.Hour)
 				_ = pay(times(9, "order-1")...)
 				p.resumeAfter(time.Second) // hides the call until its pause ends
 
-				wantRunNow(t, store, onlyRecord(t, store, "order-1"), true)
-				wantRunNow(t, store, onlyRecord(t, store, "order-1"), false)
+				wantRunNow(t, store, listed, true)
+				wantRunNow(t, store, listed, false)
 				if r := onlyRecord(t, store, "order-1"); r.Attempt != 10 || !r.Unfinished {
 					t.Errorf("got the record %+v, want it unfinished after 10 attempts", r)
 				}
