@@ -44,7 +44,7 @@ func (d recordData) IsSaga() bool {
 	return d.Record.Status != admin.Waiting && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
 }
 
-// IsSettled reports whether every step that began is known to have an outcome.
+// IsSettled reports whether the call can continue without a finding; see [admin.Record.CheckSettled].
 func (d recordData) IsSettled() bool {
 	return d.SearchedSteps && d.Record.CheckSettled(d.Interrupted) == nil
 }
@@ -52,7 +52,7 @@ func (d recordData) IsSettled() bool {
 // OffersRunNow reports whether the page offers to skip an unfinished call's pause. If an operator settled
 // its last step, the page offers to continue it instead.
 func (d recordData) OffersRunNow() bool {
-	return d.Record.CanRunNow() && (d.Record.SettledStep == nil || !d.IsSettled())
+	return d.Record.CanRunNow() && !d.IsSettled()
 }
 
 // StepToSettle names the step whose outcome the user can record or correct, or returns "".

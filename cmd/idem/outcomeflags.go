@@ -34,7 +34,7 @@ func addOutcomeFlags(cmd *cobra.Command) *outcomeFlags {
 	flags.StringVar(&f.failureText, "failed", "", "record that the function failed with this message, which matches your own error only with --error")
 	flags.StringVar(&f.errorName, "error", "", "with --failed, the name that your program passes to idem.ReplayableSentinel or idem.Replayable")
 	flags.StringVar(&f.errorJSON, "error-json", "", "with --error, the fields of a type that is registered with idem.Replayable, as JSON")
-	flags.BoolVar(&f.continues, "continue", false, "let the call continue after its finished steps, if every step that began has an outcome")
+	flags.BoolVar(&f.continues, "continue", false, "let the call continue after its finished steps, once you have recorded the one at which it stopped")
 	flags.BoolVar(&f.notRun, "not-run", false,
 		"record that the function had no effect, so the next call runs it; if you're wrong, the effect happens twice")
 	flags.IntVar(&f.status, "http-status", 0, "record an HTTP response with this status")

@@ -13,7 +13,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestCallContinuesOnlyIfEveryStepThatBeganHasAnOutcome(t *testing.T) {
+func TestCallContinuesOnlyIfItStoppedAtAStepThatIsNowRecorded(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		finished, interrupted, recorded bool
@@ -24,7 +24,7 @@ func TestCallContinuesOnlyIfEveryStepThatBeganHasAnOutcome(t *testing.T) {
 		"interrupted first step":       {interrupted: true, want: admin.ErrUnsettled},
 		"interrupted later step":       {finished: true, interrupted: true, want: admin.ErrUnsettled},
 		"interrupted step has expired": {finished: true, interrupted: true, wait: 72 * time.Hour, want: admin.ErrUnsettled},
-		"all steps finished":           {finished: true},
+		"failure outside the steps":    {finished: true, want: admin.ErrUnsettled},
 		"recorded step":                {interrupted: true, recorded: true},
 		"step recorded days ago":       {finished: true, interrupted: true, recorded: true, wait: 72 * time.Hour},
 	} {
