@@ -141,6 +141,7 @@ const noStoredError = "(no error is stored until a run by Resume fails)"
 const (
 	skippedAsDue        = "it's already due, and waits only for Resume"
 	skippedAsAtMostOnce = "its guarantee isn't at-least-once, so it keeps its own schedule"
+	skippedAsCrashing   = "its last two runs were interrupted, so it may crash the process, and Resume runs it alone"
 )
 
 // withLastErrors reads the unfinished calls' last errors, and sorts the calls by when they began.
@@ -156,6 +157,8 @@ func (s *Store) withLastErrors(ctx context.Context, records []driver.Record) (Fa
 			call.Skip = skippedAsDue
 		case !call.CanRunNow():
 			call.Skip = skippedAsAtMostOnce
+		case engine.HasCrashedTwice(&call.raw):
+			call.Skip = skippedAsCrashing
 		}
 		byKey[call.Stored] = call
 	}

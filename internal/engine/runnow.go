@@ -26,6 +26,9 @@ func RunNow(ctx context.Context, d driver.Driver, call *driver.Record) (applied 
 	if err != nil || seen.Record.Generation != call.Generation || !canRunNow(&seen.Record) {
 		return false, err
 	}
+	if seen.Record.Fence != call.Fence && HasCrashedTwice(&seen.Record) { // the operator hasn't seen that
+		return false, nil
+	}
 
 	claim := driver.ClaimParams{
 		Key: call.Key, Token: newToken(), Owner: owner.RunNow(seen.Record.Owner), KeepSteps: true,
@@ -55,3 +58,9 @@ func canRunNow(call *driver.Record) bool {
 
 // IsAwaitingRunNow reports whether [RunNow] was applied to the call, and nothing has claimed it since.
 func IsAwaitingRunNow(call *driver.Record) bool { return owner.IsRunNow(call.Owner) }
+
+// HasCrashedTwice reports whether an unfinished call's last two runs were interrupted. [RunNow] erases
+// that evidence, so Resume would neither run the call alone nor give up on it.
+func HasCrashedTwice(call *driver.Record) bool {
+	return call.State == driver.StateClaimed && owner.IsAfterCrash(call.Owner)
+}

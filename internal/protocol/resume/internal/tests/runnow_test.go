@@ -1,11 +1,13 @@
 package tests_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/operations"
@@ -92,5 +94,55 @@ func TestRunNowLeavesACallThatIsNoLongerPending(t *testing.T) {
 		p.resumeAfter(time.Second)
 		cards.wantPaid(t, "overdue", "retried")
 		cards.wantRequests(t, "forgotten", 1)
+	})
+}
+
+var providerIsBack = admin.Reason{Who: "ann", Why: "the provider is back"}
+
+func newOperator(store driver.Driver) *admin.Store {
+	return admin.New(store, func(context.Context, admin.Change) {})
+}
+
+func TestRetryingAllJobsLeavesAnUnknownOneListed(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		p := start(t, store, idem.WithRerunWindow(time.Hour))
+		enqueue, err := idem.Later(p.op, "renew", byID, func(ctx context.Context, _ string) error {
+			return testenv.ErrorOf(idem.Step(ctx, "charge", func(context.Context) (bool, error) { return false, errUnavailable }))
+		})
+		testenv.Must(t, err)
+		testenv.Must(t, enqueue(t.Context(), "overdue"))
+		time.Sleep(2 * time.Hour)
+		testenv.Must(t, enqueue(t.Context(), "waiting"))
+		time.Sleep(time.Minute)
+
+		due, err := newOperator(store).RetryAll(t.Context(), "payments", "renew", providerIsBack)
+		if err != nil || due != 1 {
+			t.Errorf("made %d jobs due with the error %v, want 1", due, err)
+		}
+		p.wantUnknown(1)
+	})
+}
+
+func TestRunningAllCallsLeavesOneThatCrashedTwice(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		p, cards := start(t, store), newProvider()
+		_ = p.charge(cards)(append(times(9, "order-1"), "order-2")...)
+		crashDuring(t, store, clientsRetry)
+		listedEarlier := onlyRecord(t, store, "order-1")
+		crashDuring(t, store, clientsRetry)
+		wantRunNow(t, store, listedEarlier, false)
+
+		operator := newOperator(store)
+		calls, _, err := operator.PendingCalls(t.Context(), "payments", "charge")
+		testenv.Must(t, err)
+		testenv.Must(t, testenv.ErrorOf(operator.RunPendingCalls(t.Context(), calls, providerIsBack)))
+		cards.set(accept)
+		p.resumeAfter(time.Second)
+
+		cards.wantPaid(t, "order-2")
+		cards.wantRequests(t, "order-1", 9)
+		p.wantUnknown(1)
 	})
 }
