@@ -42,6 +42,7 @@ func TestUnfinishedSagaContinuesFromASettledStepAfterItsWindow(t *testing.T) {
 func TestNotRunForASagaThatWasStillUnfinishedDoesNotLiftItsWindow(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		s := start(t, store, reservePayAndBook, idem.WithRerunWindow(time.Hour))
 		wantError(t, s.call(), errTimeout, "")
 		testenv.Must(t, s.resolve(idem.NotRun()))
@@ -54,6 +55,7 @@ func TestNotRunForASagaThatWasStillUnfinishedDoesNotLiftItsWindow(t *testing.T) 
 func TestNotRunFromAPageThatPredatesTheEndOfTheWindowIsRefused(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		s := start(t, store, reservePayAndBook, idem.WithRerunWindow(time.Hour))
 		wantError(t, s.call(), errTimeout, "")
 		confirmation := openConsole(t, store).find("p7").want(http.StatusOK, ">unfinished<").submit("action", "not-run")

@@ -32,6 +32,7 @@ func (p *process) sendByAlias(emails *provider) (enqueue func(context.Context, s
 func TestBackgroundRunsFindTheirAliases(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, emails := start(t, store), newProvider()
 		enqueue, registry := p.sendByAlias(emails), p.newTenant()
 
@@ -49,6 +50,7 @@ func TestBackgroundRunsFindTheirAliases(t *testing.T) {
 func TestResumedRunNeverReceivesAnotherTenantsRegistry(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, emails := start(t, store), newProvider()
 		enqueue := p.sendByAlias(emails)
 		runInBackground(t, p.newTenant().Resume)

@@ -33,6 +33,7 @@ func resumedRun(p *process, _ func(...string) error) {
 func TestOneCrashAfterManyRetriesNeedsNoOperator(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		_ = p.charge(cards)(times(12, "order-1")...)
 		crashDuring(t, store, clientsRetry)
@@ -50,6 +51,7 @@ func TestTwoCrashesInARowAfterTenAttemptsMakeTheOutcomeUnknown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+				t.Helper()
 				p, cards := start(t, store), newProvider()
 				_ = p.charge(cards)(times(9, "order-1")...)
 				crashDuring(t, store, clientsRetry)
@@ -66,6 +68,7 @@ func TestTwoCrashesInARowAfterTenAttemptsMakeTheOutcomeUnknown(t *testing.T) {
 func TestCallThatCrashedTwiceRunsAloneAmongAllFunctions(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		crashDuring(t, store, clientsRetry)
 		crashDuring(t, store, clientsRetry)
 

@@ -14,6 +14,7 @@ import (
 func TestDeadLetterThatAgesAfterItsRetryNeedsAnotherRetry(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store, idem.WithRetention(7*24*time.Hour)), newProvider()
 		cards.set(func(string) error { return idem.Permanent(errUnavailable) })
 		enqueue, err := idem.Later(p.op, "renew", byID, func(_ context.Context, order string) error { return cards.charge(order) })

@@ -13,6 +13,7 @@ import (
 func TestClientsRetriesDoNotDelayItsPayment(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		_ = p.charge(cards)(times(12, "order-1")...)
 
@@ -25,6 +26,7 @@ func TestClientsRetriesDoNotDelayItsPayment(t *testing.T) {
 func TestOldPaymentPausesForTenMinutesButResumableCallForAnHour(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		pay, export := p.charge(cards), p.wrap("export", cards, idem.Resumable())
 		for range 12 {
@@ -47,6 +49,7 @@ func TestOldTimeoutsMakeWayForANewPayment(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it sends thousands of requests")
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		pay, old := p.charge(cards), orders(56)
 		for range 7 { // enough attempts for a backoff of half an hour
@@ -84,6 +87,7 @@ func TestProviderIsAskedJustBeforeTheWindowEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+				t.Helper()
 				p, cards := start(t, store, idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(c.window)), newProvider()
 				pay := c.wrap(p, cards)
 				_ = pay("order-1", "order-2")
@@ -114,6 +118,7 @@ func TestProviderIsAskedJustBeforeTheWindowEnds(t *testing.T) {
 func TestJobRunsJustBeforeItsWindowEnds(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store, idem.WithRerunWindow(time.Hour)), newProvider()
 		enqueue, err := idem.Later(p.op, "renew", byID, func(_ context.Context, order string) error { return cards.charge(order) })
 		testenv.Must(t, err)

@@ -29,6 +29,7 @@ func TestRunNowSkipsOnePause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+				t.Helper()
 				p, cards := start(t, store), newProvider()
 				pay := p.wrap("charge", cards, kind)
 				_ = pay("order-1")
@@ -54,6 +55,7 @@ func TestRunNowSkipsOnePause(t *testing.T) {
 func TestRunNowKeepsTheWindowAndItsMark(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		crashDuring(t, store, clientsRetry)
 		p, cards := start(t, store), newProvider()
 		pay := p.charge(cards)
@@ -75,6 +77,7 @@ func TestRunNowKeepsTheWindowAndItsMark(t *testing.T) {
 func TestRunNowLeavesACallThatIsNoLongerPending(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		pay := p.charge(cards)
 		_ = pay("forgotten", "retried", "overdue")
@@ -106,6 +109,7 @@ func newOperator(store driver.Driver) *admin.Store {
 func TestRetryingAllJobsLeavesAnUnknownOneListed(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p := start(t, store, idem.WithRerunWindow(time.Hour))
 		enqueue, err := idem.Later(p.op, "renew", byID, func(ctx context.Context, _ string) error {
 			return testenv.ErrorOf(idem.Step(ctx, "charge", func(context.Context) (bool, error) { return false, errUnavailable }))
@@ -127,6 +131,7 @@ func TestRetryingAllJobsLeavesAnUnknownOneListed(t *testing.T) {
 func TestRunningAllCallsLeavesOneThatCrashedTwice(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		_ = p.charge(cards)(append(times(9, "order-1"), "order-2")...)
 		crashDuring(t, store, clientsRetry)

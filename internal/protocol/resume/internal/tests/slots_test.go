@@ -14,6 +14,7 @@ import (
 func TestHungFunctionDelaysNoOtherFunctionOrJob(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, stuck, cards := start(t, store), newProvider(), newProvider()
 		export, pay := p.wrap("export", stuck, idem.Resumable()), p.charge(cards)
 		enqueue, err := idem.Later(p.op, "renew", byID, func(_ context.Context, order string) error { return cards.charge(order) })
@@ -36,6 +37,7 @@ func TestHungFunctionDelaysNoOtherFunctionOrJob(t *testing.T) {
 func TestEightHungPaymentsStopOthersForOnlyALease(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		pay := p.charge(cards)
 		_ = pay(orders(8)...)
@@ -61,6 +63,7 @@ func TestFunctionWhoseSlotsAllHangIsReportedAndStartsNoMore(t *testing.T) {
 	testenv.SkipUnlessMore(t, "it sends thousands of requests")
 	const slots = 64
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		p, cards := start(t, store), newProvider()
 		pay := p.charge(cards)
 		_ = pay(orders(slots)...)

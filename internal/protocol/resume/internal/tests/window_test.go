@@ -17,6 +17,7 @@ var kindsOfRecord = map[string]idem.WrapOption{"with a window": idem.UntilDone()
 func TestPaymentThatNothingResumesIsListedUntilItIsSettled(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		crashDuring(t, store, clientsRetry)
 		_ = start(t, store).charge(newProvider())("order-2")
 
@@ -46,6 +47,7 @@ func TestRetryAfter23HoursDoesNotRunByDefault(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+				t.Helper()
 				cards := newProvider()
 				_ = start(t, store).wrap("charge", cards, kind)("order-1")
 
@@ -68,6 +70,7 @@ func TestNotRunAllowsOneLateRunByDefault(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+				t.Helper()
 				earlier, cards := start(t, store), newProvider()
 				_ = earlier.wrap("charge", cards, kind)("order-1")
 				earlier.resumeAfter(25 * time.Hour)
@@ -89,6 +92,7 @@ func TestNotRunAllowsOneLateRunByDefault(t *testing.T) {
 func TestContinuedCallThatNoProcessCanReadIsListedAgain(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
 		compatible, cards := start(t, store), newProvider()
 		_ = compatible.charge(cards)("order-1")
 
