@@ -63,13 +63,14 @@ func Interceptor(procedures map[string]*idem.Operation, opts ...Option) (connect
 				return err
 			}
 
-			restoreMetadata := saveResponseMetadata(ctx)
+			var last *heldStream
 			response, err := i.Call(ctx, spec.Procedure, request, func(ctx context.Context, request proto.Message) (any, error) {
-				restoreMetadata()
-				held := &heldStream{request: request}
-				err := next(ctx, spec, held)
-				return held.response, err
+				last = &heldStream{request: request}
+				return last.serve(ctx, spec, next)
 			})
+			if last != nil {
+				last.releaseMetadata(ctx, err)
+			}
 			if err != nil {
 				return err
 			}

@@ -14,6 +14,28 @@ import (
 type heldStream struct {
 	request  proto.Message // nil once it's received
 	response any
+
+	hasFailed   bool
+	setMetadata func() // gives the call the headers and trailers that the run set
+}
+
+// serve runs the handler, and leaves the call's headers and trailers as they were.
+func (s *heldStream) serve(ctx context.Context, spec connect.Spec, handle connect.ServerFunc) (response any, err error) {
+	restoreMetadata := saveResponseMetadata(ctx)
+	s.setMetadata = func() {} // in case the handler panics
+	err = handle(ctx, spec, s)
+	s.hasFailed = err != nil
+	s.setMetadata = saveResponseMetadata(ctx)
+	restoreMetadata()
+	return s.response, err
+}
+
+// releaseMetadata sends the run's headers and trailers unless its response was replaced, either by a
+// replay or by callErr, as when its transaction didn't commit.
+func (s *heldStream) releaseMetadata(ctx context.Context, callErr error) {
+	if !serverCall(ctx).ResponseHeader().Has(ReplayedHeader) && (callErr == nil || s.hasFailed) {
+		s.setMetadata()
+	}
 }
 
 // Receive encodes the request to copy it, because the handler may use another Go type for the same
@@ -51,7 +73,7 @@ func (s *heldStream) Send(response any) error {
 }
 
 // saveResponseMetadata returns a function that undoes later changes to the response's headers and
-// trailers, so that those of a run that was rolled back don't reach the client along with its rerun's.
+// trailers.
 func saveResponseMetadata(ctx context.Context) (restore func()) {
 	call := serverCall(ctx)
 	header, trailer := maps.Collect(call.ResponseHeader().All()), maps.Collect(call.ResponseTrailer().All())

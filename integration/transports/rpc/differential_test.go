@@ -2,6 +2,7 @@ package rpc_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -105,6 +106,16 @@ func TestOrdinaryHandlerBehavesAsWithoutIdem(t *testing.T) {
 	}
 }
 
+func TestConnectSendsNoTrailerOfARunThatFailedToCommit(t *testing.T) {
+	t.Parallel()
+	for _, p := range []protocol{"connect-json", "connect2-json", "connect2-grpc"} {
+		op := operation(t, uncommittingStore{allstores.Open(t, testenv.SQLite)}, idem.ExactlyOnce)
+		if got, want := p.observe(t, op, setCost, "k"), "internal, cost []"; got != want {
+			t.Errorf("%s: got %s, want %s", p, got, want)
+		}
+	}
+}
+
 func TestNilResponseIsReplayedWithoutRunningTheHandlerAgain(t *testing.T) {
 	t.Parallel()
 	for _, p := range []protocol{nativeGRPC, "connect-json", "connect2-json"} {
@@ -151,6 +162,16 @@ func (s *conflictingStore) Transact(ctx context.Context, p driver.TransactParams
 			err = driver.ErrConflict
 		}
 		return outcome, err
+	})
+}
+
+// uncommittingStore rolls back each transaction after its function returns.
+type uncommittingStore struct{ driver.Driver }
+
+func (s uncommittingStore) Transact(ctx context.Context, p driver.TransactParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	return s.Driver.(driver.Transactor).Transact(ctx, p, func(ctx context.Context, claim driver.ClaimResult) (driver.CompleteParams, error) {
+		outcome, _ := fn(ctx, claim)
+		return outcome, errors.New("the disk is full")
 	})
 }
 
@@ -227,9 +248,10 @@ func (p protocol) observeConnect(ctx context.Context, t *testing.T, op *idem.Ope
 		req.Header().Set(idemconnect.KeyHeader, key)
 	}
 	res, err := connect.NewClient[pb.SimpleRequest, pb.SimpleResponse](server.Client(), server.URL+unary, connectProtocols[p]...).CallUnary(ctx, req)
-	if err != nil {
-		return connect.CodeOf(err).String()
+	if e, ok := errors.AsType[*connect.Error](err); ok {
+		return fmt.Sprintf("%v, cost %v", e.Code(), e.Meta().Values("Cost"))
 	}
+	testenv.Must(t, err)
 	return fmt.Sprintf("OK %q, cost %v", res.Msg.GetPayload().GetBody(), res.Trailer().Values("Cost"))
 }
 
