@@ -22,7 +22,7 @@ type checker struct {
 	// supplements is true if the codec stores a [supplement], and leaves out optional fields.
 	supplements bool
 	// key checks the keys of a map type; nil: the codec treats them like other values.
-	key func(mapType reflect.Type) error
+	key func(w *walk, mapType reflect.Type) error
 }
 
 var msgpackChecker = &checker{forms: msgpackForms, tag: msgpackTag, nests: true, copies: true, supplements: true}
@@ -108,7 +108,7 @@ func (w *walk) entries(t reflect.Type) error {
 
 func (w *walk) keys(mapType reflect.Type) error {
 	if w.key != nil {
-		return w.key(mapType)
+		return w.key(w, mapType)
 	}
 	return w.value(mapType.Key(), false)
 }

@@ -22,17 +22,20 @@ var (
 
 const useSimpleKeys = "use string or integer keys"
 
-func checkJSONKey(mapType reflect.Type) error {
+func checkJSONKey(w *walk, mapType reflect.Type) error {
 	key := mapType.Key()
 	isInteger := key.Kind() >= reflect.Int && key.Kind() <= reflect.Uintptr
 	switch {
 	case key.Kind() == reflect.String && jsonKeyChecker.forms.reader(key) < 0: // it's written as it is
 		return nil
+	case key.Kind() == reflect.String && shape.TextMethod(key) == "": // Append checks that its method keeps it
+		w.dynamic = true
+		return w.value(key, false)
 	case key.Kind() != reflect.String && !isInteger && shape.TextMethod(key) == "":
 		return refuse(mapType, useSimpleKeys)
 	}
-	w := &walk{checker: jsonKeyChecker, seen: map[place]bool{}}
-	return w.value(key, false)
+	asText := &walk{checker: jsonKeyChecker, seen: map[place]bool{}}
+	return asText.value(key, false)
 }
 
 // checkJSONEncoding refuses a tag or a map key in t that makes encoding/json fail or lose a field.

@@ -98,6 +98,30 @@ func TestJSONAcceptsMatchingNewMethods(t *testing.T) {
 	}
 }
 
+// currencyCode cleans up what it decodes, and needs no method to encode itself.
+type currencyCode string
+
+func (c *currencyCode) UnmarshalText(text []byte) error {
+	*c = currencyCode(strings.ToUpper(string(text)))
+	return nil
+}
+
+func (c *currencyCode) UnmarshalJSON(data []byte) error {
+	return c.UnmarshalText(data[1 : len(data)-1])
+}
+
+func TestJSONStoresAStringKeyThatOnlyDecodesItselfUnlessItChanges(t *testing.T) {
+	t.Parallel()
+	if err := checkJSONType(map[currencyCode]int{}); err != nil {
+		t.Error(err)
+	}
+	for code, wantStored := range map[currencyCode]bool{"EUR": true, "eur": false} {
+		if _, err := codec.JSON().Append(nil, &map[currencyCode]int{code: 5}); (err == nil) != wantStored {
+			t.Errorf("%s: got the error %v, want it stored: %v", code, err, wantStored)
+		}
+	}
+}
+
 func checkJSONType(value any) error {
 	checker, _ := codec.JSON().(codec.TypeChecker)
 	return checker.CheckType(reflect.TypeOf(value))
