@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 
@@ -8,9 +9,13 @@ import (
 )
 
 // CheckType finds the faults that a request's type shows without a value. It returns an error if t
-// lacks a selected field, and otherwise the exported fields that [Fingerprint] would never see,
-// marked as set.
+// lacks a selected field or can't be encoded, and otherwise the exported fields that [Fingerprint]
+// would never see, marked as set.
 func CheckType(t reflect.Type, fields ...string) ([]UnseenPart, error) {
+	if err := checkTags(shape.Deref(t), shape.Deref(t).String()); err != nil {
+		return nil, err
+	}
+
 	s := typeSearch{seen: map[reflect.Type]bool{}}
 	if len(fields) == 0 {
 		s.visit(t, shape.Deref(t).String())
@@ -25,6 +30,29 @@ func CheckType(t reflect.Type, fields ...string) ([]UnseenPart, error) {
 		}
 	}
 	return s.unseen, nil
+}
+
+// checkTags refuses a tag that encoding/json rejects. It skips the parts that a request can omit, because
+// requests without them work.
+func checkTags(t reflect.Type, path string) error {
+	if t.Kind() != reflect.Struct || shape.JSONMethod(t, true) != "" {
+		return nil
+	}
+	for _, m := range currentNames.fieldsOf(t) {
+		if !m.inJSON() || m.viaEmbeddedPointer {
+			continue
+		}
+		if shape.ReadJSONTag(m.StructField).Err != nil {
+			return fmt.Errorf("cannot fingerprint %s.%s; remove the format option from its json tag, because encoding/json rejects it", path, m.Name)
+		}
+		if strings.Contains(m.Tag.Get("json"), "omitzero") {
+			continue
+		}
+		if err := checkTags(m.Type, path+"."+m.Name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 type typeSearch struct {

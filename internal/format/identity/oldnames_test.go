@@ -67,6 +67,29 @@ func TestRenamedPartIsComparedAndStillMatchesItsOldRecord(t *testing.T) {
 	}
 }
 
+func TestEmbeddedAmountWithASymbolKeepsItsFingerprint(t *testing.T) {
+	t.Parallel()
+	type request struct {
+		Amount `json:"€"`
+
+		To string
+	}
+	wantComparedAs(t, `{"To": "ann", "€": {}, "\u0000Amount": {"\u0000cents": 5}}`, request{Amount{5}, "ann"})
+}
+
+// fees has a method that encoding/json ignores if the map has the embed option.
+type fees map[string]Amount
+
+func (f fees) MarshalJSON() ([]byte, error) { return json.Marshal(f["tip"].cents) }
+
+func TestEmbeddedMapIsComparedEvenIfItHasAMethod(t *testing.T) {
+	t.Parallel()
+	type request struct {
+		Fees fees `json:",embed"`
+	}
+	wantComparedAs(t, `{"tip": {"\u0000cents": 5}}`, request{fees{"tip": {5}}})
+}
+
 func TestKeysWithOneOldNameHaveAStableFingerprint(t *testing.T) {
 	t.Parallel()
 	request := map[day]time.Time{}

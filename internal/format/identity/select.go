@@ -219,6 +219,9 @@ func (c *jsonCorrector) noteInvalidSelectedText(v reflect.Value, form []byte, fi
 			}
 			value, at = c.childByJSONName(value, name, at)
 		}
+		if at.addressable && value.CanAddr() {
+			value = value.Addr()
+		}
 		c.noteInvalidText(value, form, at.path)
 	}
 }

@@ -48,6 +48,17 @@ func (c *jsonCorrector) noteMissing(path *valuePath, in reflect.Type, field refl
 	}
 }
 
+// noteUncallable handles a field of v that encoding/json drops because it can't call the field's method.
+// Looking for its member isn't enough, because another field may have the same name.
+func (c *jsonCorrector) noteUncallable(v reflect.Value, m *jsonField, at valueLocation) {
+	if m.IsExported() || !m.inJSON() || !m.mayHoldUserData || m.isOpaqueEmbedding || at.isUnderMethod {
+		return
+	}
+	if shape.JSONMethod(shape.Deref(m.Type), true) != "" {
+		c.noteMissing(at.field(m.Name, false).path, m.declaringType, shape.Field(v, m.Index))
+	}
+}
+
 // isZeroByMethod reports whether v's IsZero method says that it's empty, as a time's or a decimal's
 // does for other values than the zero value. If the method is inherited, it notes the fields that the
 // method didn't look at.

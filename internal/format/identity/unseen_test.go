@@ -1,6 +1,7 @@
 package identity_test
 
 import (
+	"encoding/hex"
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
@@ -91,6 +92,22 @@ func TestDataThatNothingComparesIsNamed(t *testing.T) {
 	wantUnseen(t, "].Value.Alias contains invalid UTF-8", of(&payee{Alias: []byte("M\xfcller")}), "value")
 }
 
+func TestFieldThatJSONDropsIsUnseenEvenIfAnotherHasItsName(t *testing.T) {
+	t.Parallel()
+	type (
+		total struct {
+			Total int `json:"total"`
+		}
+		// Neither method is inherited, and encoding/json can't call those of unexported fields.
+		request struct {
+			renaming `json:"total"`
+			*payee
+			total
+		}
+	)
+	wantUnseen(t, "request.renaming because", request{renaming: renaming{5}})
+}
+
 func TestDataThatIsEmptyOrUnlistedIsNotUnseen(t *testing.T) {
 	t.Parallel()
 	type optional struct {
@@ -108,6 +125,59 @@ func TestDataThatIsEmptyOrUnlistedIsNotUnseen(t *testing.T) {
 	binary := &payee{name: "M\uFFFDller", Hash: []byte("\xff\x01\xfe")}
 	binary.Parent = binary
 	wantUnseen(t, "", binary)
+}
+
+// digest holds binary data in a string, as a content ID does.
+type digest struct{ sum string }
+
+func (d digest) MarshalText() ([]byte, error) { return hex.AppendEncode(nil, []byte(d.sum)), nil }
+
+// session's method doesn't write its cache, which other goroutines may be changing.
+type session struct {
+	mu    sync.Mutex
+	ID    string
+	Cache map[string]string
+}
+
+func (s *session) MarshalJSON() ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return json.Marshal(s.ID)
+}
+
+func TestOnlyAValueThatWroteAReplacementCharacterIsSearched(t *testing.T) {
+	t.Parallel()
+	for _, value := range []any{
+		digest{"\xff\x01"},
+		[]digest{{"\xff\x01"}},
+		map[digest]int{{"\xff\x01"}: 1},
+		&session{ID: "s1", Cache: map[string]string{"etag": "\xff"}},
+	} {
+		request := transfer[any]{"M\uFFFDller", value}
+		wantUnseen(t, "", request)
+		wantUnseen(t, "", request, "to", "value")
+	}
+}
+
+func TestTypeShowsAFormatOptionThatEveryRequestHas(t *testing.T) {
+	t.Parallel()
+	type (
+		hold struct {
+			Lasts time.Duration `json:"lasts,omitzero,format:nano"`
+		}
+		optional struct {
+			Pointer *hold
+			List    []hold
+			Value   hold `json:"value,omitzero"`
+		}
+	)
+	for _, request := range []any{hold{}, &hold{}, transfer[hold]{}, struct{ hold }{}, optional{}} {
+		_, want := json.Marshal(request)
+		_, err := identity.CheckType(reflect.TypeOf(request))
+		if (err == nil) != (want == nil) || err != nil && !strings.Contains(err.Error(), ".Lasts; remove") {
+			t.Errorf("%T: got %v, and %v from encoding/json", request, err, want)
+		}
+	}
 }
 
 func TestTypeShowsAnExportedFieldBesideAnInheritedMethod(t *testing.T) {

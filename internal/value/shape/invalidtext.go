@@ -17,8 +17,8 @@ type InvalidText struct {
 // FindInvalidText looks for text in v that a marshal method may have replaced with U+FFFD, which
 // makes different texts equal. encoded is v's JSON, or its canonical form.
 //
-// Only the method knows which text it wrote, so if encoded has that character, any invalid string
-// counts. Bytes are usually binary, so they count only if encoded has them as text.
+// Only the method knows which text it wrote, so if its output has that character, any invalid string
+// counts. Bytes are usually binary, so they count only if the output has them as text.
 func FindInvalidText(v reflect.Value, encoded []byte) (text InvalidText, found bool) {
 	if !HasReplacement(encoded) {
 		return InvalidText{}, false
@@ -33,8 +33,29 @@ func HasReplacement(encoded []byte) bool {
 }
 
 type textSearch struct {
-	encoded []byte
-	seen    map[reference]bool // a method's data may have cycles
+	encoded     []byte
+	seen        map[reference]bool // a method's data may have cycles
+	addressable bool               // encoding/json used the value's pointer-receiver methods
+	isKey       bool
+}
+
+// narrowedTo returns a search in the JSON of v alone, or s if that's unknown. The rest of the document
+// says nothing about v, and searching it for each value would take quadratic time.
+func (s textSearch) narrowedTo(v reflect.Value) (narrowed textSearch) {
+	narrowed = s
+	defer func() { _ = recover() }() // encoding/json may have omitted v, so its method may not expect it
+
+	if s.addressable {
+		v = Addressable(v).Addr()
+	}
+	if s.isKey {
+		v = MapWithKey(v)
+	}
+	if encoded, err := json.Marshal(v.Interface()); err == nil {
+		narrowed.encoded = encoded
+		narrowed.seen = map[reference]bool{}
+	}
+	return narrowed
 }
 
 // reference identifies what a pointer, map, or slice refers to.
@@ -51,6 +72,9 @@ func (s textSearch) find(v reflect.Value, in reflect.Type) (InvalidText, bool) {
 	}
 	if in == nil && declaresJSONMethod(v.Type()) {
 		in = v.Type()
+		if s = s.narrowedTo(v); !HasReplacement(s.encoded) {
+			return InvalidText{}, false
+		}
 	}
 	if s.isRepeated(v, in) {
 		return InvalidText{}, false
@@ -60,6 +84,7 @@ func (s textSearch) find(v reflect.Value, in reflect.Type) (InvalidText, bool) {
 	case reflect.String:
 		return InvalidText{In: in}, in != nil && !utf8.ValidString(v.String())
 	case reflect.Pointer, reflect.Interface:
+		s.addressable = v.Kind() == reflect.Pointer
 		return s.find(v.Elem(), in)
 	case reflect.Struct:
 		return s.findInFields(Addressable(v), in)
@@ -115,8 +140,11 @@ func (s textSearch) wasReplaced(data []byte) bool {
 }
 
 func (s textSearch) findInElements(v reflect.Value, in reflect.Type) (InvalidText, bool) {
+	s.addressable = v.Kind() == reflect.Slice || v.Kind() == reflect.Array && s.addressable
+	inKeys := s
+	inKeys.isKey = true
 	for key, element := range v.Seq2() {
-		text, found := s.find(key, in)
+		text, found := inKeys.find(key, in)
 		if !found {
 			text, found = s.find(element, in)
 		}
