@@ -60,6 +60,7 @@ type bulkRetryData struct {
 	User, Refusal string // see recordData
 	Done, Problem string
 	IsGood        bool
+	Overdue       string // see [admin.OverdueWarning]
 }
 
 // findCalls returns the part of the page that the URL selects.
@@ -90,6 +91,8 @@ func (h *handler) showBulkRetry(r *http.Request, kind *bulkRetry, problem string
 	page.User, page.Refusal = h.authorizedUser(r)
 	page.Done, page.IsGood = dueMessage(r.URL.Query(), kind.noun)
 	page.Problem = problem
+	wereOverdue, _ := strconv.Atoi(r.URL.Query().Get("overdue")) // a retry resets the due times that showed it
+	page.Overdue = admin.OverdueWarning(max(page.Calls.Overdue(), min(wereOverdue, page.Calls.Due())))
 	return response{template: kind.template, title: kind.title, data: page, address: page.Address}, nil
 }
 
@@ -123,6 +126,10 @@ func (h *handler) applyBulkRetry(r *http.Request, kind *bulkRetry) (response, er
 		if err != nil {
 			return response{}, err
 		}
-		return response{redirect: page.Address + "&due=" + strconv.Itoa(n)}, nil
+		done := url.Values{"due": {strconv.Itoa(n)}}
+		if overdue := chosen.Overdue(); overdue > 0 {
+			done.Set("overdue", strconv.Itoa(overdue))
+		}
+		return response{redirect: page.Address + "&" + done.Encode()}, nil
 	})
 }

@@ -88,6 +88,8 @@ func dueMessage(query url.Values, noun string) (message string, isGood bool) {
 		return "", false
 	case n == 0:
 		return "Nothing was changed. These " + strings.ToLower(noun) + " were already retried, or can't be retried together.", false
+	case query.Has("overdue"):
+		return noun + " now due: " + humanize.Comma(int64(n)) + ".", true
 	default:
 		return noun + " now due: " + humanize.Comma(int64(n)) + ". They'll run when Resume picks them up.", true
 	}

@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
@@ -63,7 +64,79 @@ func TestOverviewLinksToTheOtherRecordsOfEachStatus(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := openInProcess(t, newOutage(t, 23).store)
-		s.get("").want(t, map[string]bool{`status=unfinished&all=yes">3 more unfinished<`: true, `"records?all=yes"`: false})
+		s.get("").want(t, map[string]bool{`status=unfinished&all=yes">List them<`: true, "No record is unknown or stuck.": true, "<table": false})
+		time.Sleep(23*time.Hour + time.Minute)
+		s.get("").want(t, map[string]bool{`status=unknown&all=yes">3 more unknown<`: true, `"records?all=yes"`: false})
+	})
+}
+
+func TestManyErrorsAreAllCountedAndCanBeChosenTogetherFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
+		fail := func(_ context.Context, key string) error { return errors.New("request " + key) }
+		pay, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(ctx context.Context, key string) (bool, error) {
+			return false, fail(ctx, key)
+		}, idem.UntilDone())
+		testenv.Must(t, err)
+		enqueue, err := idem.Later(op, "announce", idem.KeyOf(strings.Clone), func(ctx context.Context, key string) error {
+			return idem.Permanent(fail(ctx, key))
+		})
+		testenv.Must(t, err)
+		for i := range 5 {
+			_, _ = pay(t.Context(), strconv.Itoa(i))
+			testenv.Must(t, enqueue(t.Context(), strconv.Itoa(i)))
+		}
+		time.Sleep(time.Minute)
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+
+		s := openInProcess(t, store, console.WithResults())
+		s.get("").want(t, map[string]bool{"2 with other errors": true})
+		for _, link := range []string{unfinishedPage, "dead-letters?operation=payments&function=announce"} {
+			if _, choices, _ := strings.Cut(s.get(link).body, `name="error" `); !strings.HasPrefix(choices, `value="any"`) {
+				t.Errorf("%s: want the choice of all errors first, but got %s", link, choices)
+			}
+		}
+	})
+}
+
+func TestPagesSayWhenNoProcessPicksUpACall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		o := newOutage(t, 2)
+		s := openInProcess(t, o.store, console.WithActions(ann))
+		s.get("").want(t, map[string]bool{"overdue": false})
+		s.get(unfinishedPage).want(t, map[string]bool{"overdue": false})
+
+		time.Sleep(time.Hour)
+		s.get("").want(t, map[string]bool{"The oldest is overdue.": true})
+		record := pageOf(t, s, "order-0")
+		s.post("change?"+record.url.RawQuery, record.form("action", "retry", "why", "ticket 7")).want(t, map[string]bool{"This call is overdue": true})
+		calls := s.get(unfinishedPage)
+		calls.want(t, map[string]bool{"2 overdue calls": true})
+		done := s.post(unfinishedPage, calls.form("error", "any", "why", "ticket 7"))
+		done.want(t, map[string]bool{"Calls now due: 2.": true, "2 overdue calls": true, "run when Resume picks": false})
+
+		testenv.Must(t, o.op.ResumeOnce(t.Context()))
+		s.get("unfinished?"+done.url.RawQuery).want(t, map[string]bool{"overdue call": false})
+	})
+}
+
+func TestRetriedCallsAreDueRatherThanSkippedAndASecondRetryIsLoggedAsNoChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		logger := console.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
+		s := openInProcess(t, newOutage(t, 2).store, console.WithActions(ann), logger)
+		first, second := s.get(unfinishedPage).form("error", "any", "why", "ticket 7"), s.get(unfinishedPage).form("error", "any", "why", "ticket 8")
+		s.post(unfinishedPage, first).want(t, map[string]bool{"2 already due with": true, "skipped": false, "Skipped": false})
+
+		log.Reset()
+		s.post(unfinishedPage, second).want(t, map[string]bool{"Nothing was changed.": true})
+		if !strings.Contains(log.String(), "request changed nothing") {
+			t.Errorf("got the log %q, want it to say that nothing changed", &log)
+		}
 	})
 }
 

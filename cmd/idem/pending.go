@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -26,8 +27,21 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 		_, _ = fmt.Fprintf(out, "Skipping %s, such as %s, because %s.\n",
 			english.Plural(len(group), "call", ""), shellQuote(hexName(group.Oldest().Name).Key), group.Oldest().Skip)
 	}
-	wanted := chosen.Retryable()
-	if wanted == 0 {
+	due, wanted := chosen.Due(), chosen.Retryable()
+	if due > 0 {
+		_, _ = fmt.Fprintf(out, "Already due, and waiting only for Resume: %s.\n", humanize.Comma(int64(due)))
+	}
+	promise := " They'll run when Resume picks them up."
+	if warning := admin.OverdueWarning(chosen.Overdue()); warning != "" {
+		_, _ = fmt.Fprintln(out, warning)
+		promise = ""
+	}
+	switch {
+	case due == len(chosen):
+		return fmt.Errorf("%w because all of these calls are already due", errNotConfirmed)
+	case wanted == 0 && due > 0:
+		return fmt.Errorf("%w because these calls are already due or were skipped", errNotConfirmed)
+	case wanted == 0:
 		return fmt.Errorf("%w because all of these calls were skipped", errNotConfirmed)
 	}
 	if !f.yes {
@@ -45,7 +59,7 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 	case n < wanted:
 		_, _ = fmt.Fprintf(out, "Left alone because they ran or changed in the meantime: %d.\n", wanted-n)
 	}
-	_, err = fmt.Fprintf(out, "Calls now due: %s. They'll run when Resume picks them up.\n", humanize.Comma(int64(n)))
+	_, err = fmt.Fprintf(out, "Calls now due: %s.%s\n", humanize.Comma(int64(n)), promise)
 	return err
 }
 
@@ -59,11 +73,29 @@ func printPendingErrors(out io.Writer, calls admin.FailedCalls) {
 	})
 }
 
+// pendingJSON summarizes one function's unfinished calls.
+type pendingJSON struct {
+	Operation string    `json:"operation"`
+	Function  string    `json:"function"`
+	Calls     int       `json:"calls"`
+	Since     time.Time `json:"since"` // when the oldest began
+}
+
+func toPendingJSON(functions []*admin.PendingFunction) (all []pendingJSON) {
+	for _, f := range functions {
+		all = append(all, pendingJSON{Operation: f.Operation, Function: f.Name, Calls: f.Calls, Since: f.Since.UTC()})
+	}
+	return all
+}
+
 // notePendingCalls prints how many unfinished calls each function has, and how to run them.
 func notePendingCalls(out io.Writer, page *admin.Page) {
 	for _, f := range page.Pending {
 		_, _ = fmt.Fprintf(out, "Unfinished calls of %q in %q: %s. The oldest began %s.\n",
 			f.Name, f.Operation, formatCount(f.Calls, page.PendingPartial), humanize.Time(f.Since))
+		if f.OldestIsOverdue {
+			_, _ = fmt.Fprintln(out, admin.WhyOldestIsOverdue)
+		}
 		if f.Name != "" {
 			_, _ = fmt.Fprintf(out, "To see their errors before you run them: idem retry --operation %s --function %s --why REASON\n",
 				shellQuote(f.Operation), shellQuote(f.Name))

@@ -40,8 +40,9 @@ func TestRetryShowsUnfinishedCallsByErrorBeforeItRunsThem(t *testing.T) {
 		s.run(retryCharges+" --why test").wants(exitNotChanged, summary, "locked", "confirmation requires a terminal")
 		s.change(retryCharges+" --error typo").wants(exitNotChanged, summary, `none of these errors contains "typo"`)
 		s.change(retryCharges+" --error down").wants(exitDone, summary, "Calls now due: 2.", "no: locked")
-		s.change(retryCharges).wants(exitDone, "Skipping 2 calls", "already due", "Calls now due: 1.")
-		s.change(retryCharges).wants(exitNotChanged, "all of these calls were skipped")
+		s.change(retryCharges).wants(exitDone, "Already due, and waiting only for Resume: 2.", "no: Skipping", summary,
+			"Calls now due: 1. They'll run", "no: overdue")
+		s.change(retryCharges).wants(exitNotChanged, "all of these calls are already due")
 	})
 }
 
@@ -56,6 +57,7 @@ func TestCallThatAnOperatorRanNowStillBecomesUnknownWhenItsWindowEnds(t *testing
 
 		time.Sleep(22*time.Hour + time.Minute)
 		s.run("list --status unknown").wants(exitDone, "down1")
+		s.run("show down1").wants(exitDone, "unknown", "last error down")
 		s.change(retryCharges).wants(exitNotChanged, "has no unfinished calls")
 	})
 }
@@ -69,6 +71,34 @@ func TestRetryOfAFunctionCoversItsJobsAndItsCalls(t *testing.T) {
 		testenv.Must(s.t, err)
 		testenv.Must(s.t, errors.Join(enqueue(s.t.Context(), "job"), op.Drain(s.t.Context())))
 		s.change(retryCharges).wants(exitDone, "Jobs now due: 1.", "Calls now due: 1.")
+	})
+}
+
+func TestCommandsSayWhenNoProcessPicksUpACall(t *testing.T) {
+	t.Parallel()
+	inSession(t, func(s *session) {
+		const advice = "a function still has this name"
+		s.pendingPayments("down1", "down2")
+		s.run("list").wants(exitDone, "no: overdue")
+
+		time.Sleep(time.Hour)
+		s.run("list").wants(exitDone, "The oldest is overdue.", advice)
+		s.change(retryCharges).wants(exitDone, "2 overdue calls", advice, "Calls now due: 2.", "no: They'll run")
+
+		time.Sleep(time.Hour)
+		s.change(retryCharges).wants(exitNotChanged, "2 overdue calls", "already due")
+		s.change("retry down1").wants(exitDone, "This call is overdue", advice)
+	})
+}
+
+func TestAuditLogSaysWhetherARetryChangedAnything(t *testing.T) {
+	t.Parallel()
+	inSession(t, func(s *session) {
+		const changed, unchanged = "has changed a record", "request changed nothing"
+		s.pendingPayments("down1")
+		s.change("retry --operation payments --function refund").wants(exitNotChanged, unchanged, "no: "+changed)
+		s.change("retry down1").wants(exitDone, changed, "no: "+unchanged)
+		s.change("retry down1").wants(exitDone, unchanged, "no: "+changed)
 	})
 }
 

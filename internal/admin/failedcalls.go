@@ -16,8 +16,11 @@ type FailedCall struct {
 
 	Error    string    // the failure's message, or why it can't be shown
 	FailedAt time.Time // by the store's clock; zero for an unfinished call without a stored error
-	Skip     string    // why a bulk retry leaves it alone, or "" if it doesn't
+	Skip     string    // why a bulk retry leaves it alone, or "" if it doesn't or IsDue is true
+	IsDue    bool      // an operator already made this unfinished call due, so it waits only for Resume
 }
+
+func (c *FailedCall) isRetryable() bool { return c.Skip == "" && !c.IsDue }
 
 // ErrorID identifies the error without revealing its message.
 func (c *FailedCall) ErrorID() string {
@@ -46,13 +49,18 @@ func (all FailedCalls) Containing(text string) FailedCalls {
 	})
 }
 
-// Skipped returns the calls that a bulk retry leaves alone.
+// Skipped returns the calls that a bulk retry cannot run.
 func (all FailedCalls) Skipped() FailedCalls {
 	return all.Where(func(c *FailedCall) bool { return c.Skip != "" })
 }
 
-// Retryable counts the others.
-func (all FailedCalls) Retryable() int { return len(all) - len(all.Skipped()) }
+// Due counts the calls that need no retry, because they're already due.
+func (all FailedCalls) Due() int {
+	return len(all.Where(func(c *FailedCall) bool { return c.IsDue }))
+}
+
+// Retryable counts the calls that are neither skipped nor due.
+func (all FailedCalls) Retryable() int { return len(all.Where((*FailedCall).isRetryable)) }
 
 // Oldest returns the first call. The list must not be empty.
 func (all FailedCalls) Oldest() *FailedCall { return &all[0] }

@@ -13,7 +13,7 @@ type Overview struct {
 	Gaps // all false unless Partial is true
 
 	Counts    map[string]map[Status]int // the records that were found, by operation, except for dead letters
-	Urgent    []Record                  // unknown first, then stuck, unfinished, and damaged; oldest first within each group
+	Urgent    []Record                  // unknown first, then stuck and damaged; oldest first within each group
 	Running   []Record                  // oldest first
 	Pending   []*PendingFunction        // the resumable functions with unfinished calls, sorted by name
 	Backlog   Backlog
@@ -24,12 +24,14 @@ type Overview struct {
 	Unknown     int            // the unknown outcomes in Urgent
 	DeadLetters map[string]int // by operation; Counts has an entry for each of those operations
 
+	unfinished []Record // oldest first
+
 	jobs    jobsByOperationAndName
 	pending pendingByOperationAndName
 	counted map[driver.Key]Status // the records that may be found twice, or turn out to be dead letters
 }
 
-// Overview counts the records and returns the ones that are unknown, stuck, unfinished, damaged, or
+// Overview counts the records and returns the ones that are unknown, stuck, damaged, or
 // running. It reads roughly size records, or all of them if size is [ScanAll]. Beyond those, it has
 // the server search for the records without an outcome and for dead letters, as far as the server can.
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
@@ -53,7 +55,7 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	for i := range deadLetters {
 		o.addDeadLetter(&deadLetters[i])
 	}
-	o.Urgent, o.Running = sortByUrgency(o.Urgent), sortByUrgency(o.Running)
+	o.Urgent, o.Running, o.unfinished = sortByUrgency(o.Urgent), sortByUrgency(o.Running), sortByUrgency(o.unfinished)
 	o.Functions, o.Pending = o.jobs.sorted(), o.pending.sorted()
 	return o, nil
 }
@@ -150,7 +152,7 @@ func (o *Overview) add(r *driver.Record) {
 	case Unfinished:
 		found.raw = *r // for SampleErrors
 		o.pending.add(&found)
-		o.Urgent = append(o.Urgent, found)
+		o.unfinished = append(o.unfinished, found)
 	case Stuck, Damaged:
 		o.Urgent = append(o.Urgent, found)
 	case Running:

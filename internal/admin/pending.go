@@ -31,15 +31,6 @@ func (r Record) CanRunNow() bool {
 // AwaitsRunNow reports whether someone already did that, and nothing has run the call since.
 func (r Record) AwaitsRunNow() bool { return r.Status == Unfinished && owner.IsRunNow(r.Owner) }
 
-// CallIsOverdue reports whether Resume should have looked at an unfinished call some time ago.
-func (r Record) CallIsOverdue() bool {
-	return !r.NextRun.IsZero() && time.Since(r.NextRun) > overdueAfter
-}
-
-// WhyCallIsOverdue lists the possible reasons for [Record.CallIsOverdue].
-const WhyCallIsOverdue = "No process has picked up this call. Check that Resume is running and that a function still has this name, " +
-	"then search the log for \"not resumed\" and \"resumed calls hang\". A long backlog can also delay it."
-
 // PendingFunction summarizes one resumable function's [Unfinished] calls.
 type PendingFunction struct {
 	Operation, Name string // Name may be empty; see [Record.ResumableFunction]
@@ -47,6 +38,8 @@ type PendingFunction struct {
 	Since           time.Time  // when the oldest call began
 	Oldest          driver.Key // that call
 	FirstWindowEnd  time.Time  // zero if no call has a rerun window
+
+	OldestIsOverdue bool // see [Record.CallIsOverdue]; only [Store.CheckOldestCalls] sets it
 
 	// Sample holds up to [maxErrorsSampled] of the oldest calls. Only [Store.SampleErrors] sets it.
 	Sample FailedCalls
@@ -88,8 +81,8 @@ func (s *Store) SampleErrors(ctx context.Context, o *Overview) error {
 	defer cancel()
 	var oldest []driver.Record
 	sampled := map[[2]string]int{}
-	for i := range o.Urgent {
-		if call := &o.Urgent[i]; call.Status == Unfinished && sampled[pendingID(call)] < maxErrorsSampled {
+	for i := range o.unfinished {
+		if call := &o.unfinished[i]; sampled[pendingID(call)] < maxErrorsSampled {
 			sampled[pendingID(call)]++
 			oldest = append(oldest, call.raw)
 		}
@@ -131,7 +124,10 @@ func (s *Store) PendingCalls(ctx context.Context, operation, function string) (_
 		return nil, false, err
 	}
 	calls, err := s.withLastErrors(ctx, slices.Collect(maps.Values(found)))
-	return calls, hasJobs, err
+	if err != nil {
+		return nil, false, err
+	}
+	return calls, hasJobs, s.addDueTimes(ctx, calls)
 }
 
 // noStoredError is the [FailedCall.Error] of a call that crashed, or that only its client has tried.
@@ -139,7 +135,6 @@ const noStoredError = "(no error is stored until a run by Resume fails)"
 
 // These are the values of [FailedCall.Skip] for an unfinished call.
 const (
-	skippedAsDue        = "it's already due, and waits only for Resume"
 	skippedAsAtMostOnce = "its guarantee isn't at-least-once, so it keeps its own schedule"
 	skippedAsCrashing   = "its last two runs were interrupted, so it may crash the process, and Resume runs it alone"
 )
@@ -154,7 +149,7 @@ func (s *Store) withLastErrors(ctx context.Context, records []driver.Record) (Fa
 		call.raw = records[i]
 		switch {
 		case call.AwaitsRunNow(), call.isWindowHold:
-			call.Skip = skippedAsDue
+			call.IsDue = true
 		case !call.CanRunNow():
 			call.Skip = skippedAsAtMostOnce
 		case engine.HasCrashedTwice(&call.raw):
@@ -178,22 +173,23 @@ func (s *Store) withLastErrors(ctx context.Context, records []driver.Record) (Fa
 }
 
 // RunPendingCalls has Resume run calls from [Store.PendingCalls] without their backoff, and returns how
-// many it changed. It leaves out those with a Skip reason, and any that ended since they were listed. If a
-// record can't be changed, it continues with the others and returns the first error.
+// many it changed. It leaves out those that are due or have a Skip reason, and any that ended since they
+// were listed. If a record can't be changed, it continues with the others and returns the first error.
 func (s *Store) RunPendingCalls(ctx context.Context, calls FailedCalls, why Reason) (changed int, err error) {
 	if err := why.check(); err != nil || len(calls) == 0 {
 		return 0, err
 	}
 	var records []driver.Record
 	for i := range calls {
-		if calls[i].Skip == "" {
+		if calls[i].isRetryable() {
 			records = append(records, calls[i].raw)
 		}
 	}
 
 	changed, err = s.changeJobs(records, func(call *driver.Record) error { return s.runNow(ctx, call) })
 	about := Record{Operation: calls[0].Operation, Scopes: []string{calls[0].ResumableFunction()}, Status: Unfinished}
-	s.audit(ctx, Change{Action: fmt.Sprintf("retry unfinished calls (%d of %d)", changed, len(calls)), Record: about, Reason: why, Err: err})
+	action := fmt.Sprintf("retry unfinished calls (%d of %d)", changed, len(calls))
+	s.audit(ctx, Change{Action: action, Record: about, Reason: why, Err: err, HadNoEffect: changed == 0})
 	return changed, err
 }
 

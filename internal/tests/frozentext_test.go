@@ -122,7 +122,7 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 		{"searched for in logs", "internal/engine", []string{"empty transaction", "separate transaction", "committed without a result"}},
 		{"searched for in logs", "drivers/sql", []string{"idemsql: deleting expired records has taken more than a second…"}},
 		{"read from the audit log", "internal/admin", []string{
-			"idem: an operator has changed a record", "idem: the change of an operator has failed",
+			"idem: an operator has changed a record", "idem: the change of an operator has failed", "idem: an operator's request changed nothing",
 			"resolve as ", "correct to ", "not run", "forget", "retry", "retry all (%d calls)",
 		}},
 		{"read by scripts", "internal/admin", []string{

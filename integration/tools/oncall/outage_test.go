@@ -189,7 +189,7 @@ func TestSearchListsEveryMatch(t *testing.T) {
 	})
 }
 
-var errorChoice = regexp.MustCompile(`name="error" value="(\w+)"`)
+var errorChoice = regexp.MustCompile(`name="error" value="([0-9a-f]+)"`) // the choice of one error
 
 func TestDeadLettersRunAgainAfterOneConfirmation(t *testing.T) {
 	t.Parallel()

@@ -102,7 +102,7 @@ func TestPendingPaymentsAreCountedExplainedAndRunInAStoreFullOfPayments(t *testi
 
 		const address = "unfinished?operation=payments&function=charge"
 		overview.want(http.StatusOK, address)
-		site.get(address).submit("error", "any").want(http.StatusOK, "Calls now due: 5.", "it's already due")
+		site.get(address).submit("error", "any").want(http.StatusOK, "Calls now due: 5.", "5 already due with")
 		c.wantResumed(0)
 		site.get("?all=yes").want(http.StatusOK, ">22 succeeded<", "3 with <bdi>“503 Service Unavailable”", "2 with <bdi>“401 Unauthorized”")
 
@@ -160,5 +160,20 @@ func TestUUIDIsFoundInEitherCase(t *testing.T) {
 		site := openConsole(t, store)
 		site.find(strings.ToLower(upper)).want(http.StatusOK, upper)
 		site.find(strings.ToUpper(lower)).want(http.StatusOK, lower)
+	})
+}
+
+func TestDueCallsHaveTheTimeThatShowsWhetherTheyAreOverdue(t *testing.T) {
+	t.Parallel()
+	onEveryStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		newCheckout(t, store).payAll("down", 2)
+		openConsole(t, store).get("unfinished?operation=payments&function=charge").submit("error", "any").want(http.StatusOK, "Calls now due: 2.")
+		time.Sleep(2*store.Capabilities().ClockPrecision + time.Millisecond)
+
+		calls, _, err := admin.New(store, nil).PendingCalls(t.Context(), "payments", "charge")
+		if timed := calls.Where(func(c *admin.FailedCall) bool { return !c.NextRun.IsZero() }); err != nil || len(timed) != 2 {
+			t.Errorf("got %d calls with a due time and %v, want 2", len(timed), err)
+		}
 	})
 }
