@@ -193,7 +193,7 @@ func (w *walk) embedded(t reflect.Type) error {
 	return nil
 }
 
-const exportOrEncode = "it has no exported fields, so export them or add encoding and decoding methods"
+const exportOrEncode = "it has no exported fields, so export them or add MarshalJSON and UnmarshalJSON methods"
 
 func (w *walk) fields(t reflect.Type, address bool) error {
 	if err := w.embedded(t); err != nil {

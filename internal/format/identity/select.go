@@ -21,7 +21,8 @@ func (c *jsonCorrector) selectFields(v reflect.Value, doc jsonNode, fields []str
 			// corrected twice.
 			members, isObject := canonical.Open(current, 1).(map[string]jsonNode)
 			if !isObject && current != canonical.Null {
-				return nil, fmt.Errorf("cannot select fingerprint field %q because its parent is not a JSON object", field)
+				return nil, fmt.Errorf("cannot select fingerprint field %q because its parent is not a JSON object; "+
+					"list the parent instead, or if it embeds a type such as time.Time, give that field a name", field)
 			}
 			current, found = members[name]
 			if !found {

@@ -144,7 +144,12 @@ func mayHideDataInKeys(mapType reflect.Type) bool {
 
 // noteInvalidText notes text in v that a marshal method may have replaced when it wrote encoded.
 func (c *jsonCorrector) noteInvalidText(v reflect.Value, encoded []byte, path *valuePath) {
-	if invalid, found := shape.FindInvalidText(v, encoded); found {
+	switch invalid, found := shape.FindDoubtfulText(v, encoded); {
+	case found && invalid.IsBehindLock:
+		text := path.String() + invalid.Path + " is behind a lock, and its type's JSON has U+FFFD, which may have replaced invalid UTF-8; " +
+			"convert the text to UTF-8, or remove that character"
+		c.unseen = append(c.unseen, UnseenPart{Text: text, In: invalid.In, IsSet: true})
+	case found:
 		c.noteInvalidTextAt(path.String()+invalid.Path, invalid.In)
 	}
 }

@@ -159,6 +159,25 @@ func TestOnlyAValueThatWroteAReplacementCharacterIsSearched(t *testing.T) {
 	}
 }
 
+// shippingLabel's method writes text that's safe to read only under its lock.
+type shippingLabel struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (l *shippingLabel) MarshalJSON() ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return json.Marshal(l.lines)
+}
+
+func TestReplacementCharacterFromBehindALockIsRefused(t *testing.T) {
+	t.Parallel()
+	wantUnseen(t, "", &shippingLabel{lines: []string{"Müller"}})
+	wantUnseen(t, ".lines is behind a lock", &shippingLabel{lines: []string{"M\xfcller"}})
+	wantUnseen(t, ".Cache is behind a lock", &session{ID: "M\uFFFDller", Cache: map[string]string{}})
+}
+
 func TestTypeShowsAFormatOptionThatEveryRequestHas(t *testing.T) {
 	t.Parallel()
 	type (

@@ -12,6 +12,8 @@ import (
 type InvalidText struct {
 	Path string       // such as ".Payee.Name"
 	In   reflect.Type // the type whose method encodes the text
+
+	IsBehindLock bool // the text couldn't be read, so it may be valid
 }
 
 // FindInvalidText looks for text in v that a marshal method may have replaced with U+FFFD, which
@@ -27,6 +29,16 @@ func FindInvalidText(v reflect.Value, encoded []byte) (text InvalidText, found b
 	return s.find(v, nil)
 }
 
+// FindDoubtfulText is like [FindInvalidText], but it also reports data that a lock keeps it from
+// reading. That's for a request, which can still be refused before it has an effect.
+func FindDoubtfulText(v reflect.Value, encoded []byte) (text InvalidText, found bool) {
+	if !HasReplacement(encoded) {
+		return InvalidText{}, false
+	}
+	s := textSearch{encoded: encoded, seen: map[reference]bool{}, reportsLocked: true}
+	return s.find(v, nil)
+}
+
 // HasReplacement reports whether encoded has U+FFFD, the character that replaces invalid UTF-8.
 func HasReplacement(encoded []byte) bool {
 	return bytes.Contains(encoded, []byte(string(utf8.RuneError)))
@@ -37,6 +49,9 @@ type textSearch struct {
 	seen        map[reference]bool // a method's data may have cycles
 	addressable bool               // encoding/json used the value's pointer-receiver methods
 	isKey       bool
+
+	isLocked      bool // a marshal method may hold a lock while it reads the value
+	reportsLocked bool
 }
 
 // narrowedTo returns a search in the JSON of v alone, or s if that's unknown. The rest of the document
@@ -75,6 +90,9 @@ func (s textSearch) find(v reflect.Value, in reflect.Type) (InvalidText, bool) {
 		if s = s.narrowedTo(v); !HasReplacement(s.encoded) {
 			return InvalidText{}, false
 		}
+	}
+	if s.isLocked && v.Kind() == reflect.Map { // iterating over a map that's being changed ends the process
+		return s.skipLocked(v.Type(), in)
 	}
 	if s.isRepeated(v, in) {
 		return InvalidText{}, false
@@ -149,26 +167,41 @@ func (s textSearch) findInElements(v reflect.Value, in reflect.Type) (InvalidTex
 			text, found = s.find(element, in)
 		}
 		if found {
-			return InvalidText{Path: "[]" + text.Path, In: text.In}, true
+			text.Path = "[]" + text.Path
+			return text, true
 		}
 	}
 	return InvalidText{}, false
 }
 
 func (s textSearch) findInFields(v reflect.Value, in reflect.Type) (InvalidText, bool) {
+	s.isLocked = s.isLocked || in != nil && hasLock(v.Type())
 	for _, f := range DataFields(v.Type()) {
 		// A method can write the fields that encoding/json skips. Behind a lock, they may be changing,
 		// so only the text of the method's own struct is read.
 		isSkipped := (Hidden(f) || f.Tag.Get("json") == "-") && !providesJSONMethod(v.Type(), f)
 		isOwnText := v.Type() == in && f.Type.Kind() == reflect.String
-		if isSkipped && !isOwnText && (in == nil || hasLock(v.Type())) {
-			continue
+		var text InvalidText
+		var found bool
+		switch {
+		case isSkipped && in == nil:
+		case isSkipped && !isOwnText && hasLock(v.Type()):
+			text, found = s.skipLocked(f.Type, in)
+		default:
+			text, found = s.find(Field(v, f.Index), in)
 		}
-		if text, found := s.find(Field(v, f.Index), in); found {
-			return InvalidText{Path: "." + f.Name + text.Path, In: text.In}, true
+		if found {
+			text.Path = "." + f.Name + text.Path
+			return text, true
 		}
 	}
 	return InvalidText{}, false
+}
+
+// skipLocked returns the result for a value of type t that isn't safe to read.
+func (s textSearch) skipLocked(t, in reflect.Type) (InvalidText, bool) {
+	isNumberOrBool := t.Kind() <= reflect.Complex128
+	return InvalidText{In: in, IsBehindLock: true}, s.reportsLocked && !isNumberOrBool && !isTime(t)
 }
 
 var hasLock = Cached(func(t reflect.Type) bool {
