@@ -61,7 +61,12 @@ func TestNothingPrintedRevealsDataOrKeys(t *testing.T) {
 					err = pay(request)
 					out.show("returned", err)
 				}
-				testenv.Must(t, op.Drain(t.Context()))
+				if drainErr := op.Drain(t.Context()); test.failingMethod == "Complete" {
+					wantError(t, drainErr, idem.ErrStore)
+					out.show("drained", drainErr)
+				} else {
+					testenv.Must(t, drainErr)
+				}
 				synctest.Wait()
 				out.show("operation", op)
 

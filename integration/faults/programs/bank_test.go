@@ -218,7 +218,7 @@ func (b *bank) each(f func(*payout)) {
 
 func (b *bank) drain() {
 	for _, op := range append(b.operations[:], b.ledger, b.events, b.withdrawalsElsewhere) {
-		_ = op.Drain(b.t.Context()) // it fails only when the test has ended
+		_ = op.Drain(b.t.Context()) // a fault can make idem give up on an outcome
 	}
 }
 

@@ -204,7 +204,7 @@ func (c *cohort) each(f func(*payment, *service)) {
 					f(p, s)
 				}
 			}
-			_ = s.Drain(c.t.Context()) // it fails only when the test has ended
+			_ = s.Drain(c.t.Context()) // a fault can make idem give up on an outcome
 		})
 	}
 	all.Wait()
