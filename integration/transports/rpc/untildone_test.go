@@ -54,6 +54,8 @@ func paymentStatus(err error) error {
 		return status.Error(codes.AlreadyExists, "the payment began with another amount")
 	case errors.Is(err, idem.ErrInvalidKey):
 		return status.Error(codes.InvalidArgument, "the order has no ID")
+	case errors.Is(err, idem.ErrInvalidInput):
+		return status.Error(codes.InvalidArgument, "the order is too large or contains invalid text")
 	default: // log err, because the client doesn't see it
 		return status.Error(codes.Unavailable, "the payment is pending; try again")
 	}

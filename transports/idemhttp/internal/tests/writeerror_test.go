@@ -32,6 +32,7 @@ func TestWriteErrorAsksForARetryUnlessNoneCanHelp(t *testing.T) {
 		"503 misconfigured 60":       because(idem.ErrConfig),
 		"503 interrupted 1":          errors.New(private),
 		"400 key_invalid ":           because(idem.ErrInvalidKey),
+		"400 input_invalid ":         &idem.Error{Reason: idem.ErrConfig, Detail: private, Err: idem.ErrInvalidInput},
 		"422 key_reused ":            because(idem.ErrMismatch),
 		"500 failed ":                &idem.ReplayedError{Message: private},
 	} {
