@@ -3,6 +3,7 @@ package tests_test
 import (
 	"context"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -82,5 +83,29 @@ func TestOutcomeIsStoredAfterTheApplicationJamsAConnection(t *testing.T) {
 		if err != nil || !res.Value || !res.Recorded {
 			t.Errorf("%s: got %+v, %v; want a failed statement and a stored outcome", name, res, err)
 		}
+	}
+}
+
+func TestVerifyPassesAfterTheApplicationJamsEveryConnection(t *testing.T) {
+	t.Parallel()
+	const poolSize = 4
+	for _, way := range []string{"postgres", "postgres/unprepared pq"} {
+		b := servers[way].open(t)
+		b.db.SetMaxOpenConns(poolSize)
+		b.db.SetMaxIdleConns(poolSize)
+		var jammed []io.Closer
+		for range poolSize {
+			conn, err := b.db.Conn(t.Context())
+			testenv.Must(t, err)
+			if _, err := conn.ExecContext(t.Context(), "SELECT $1::int", make([]any, 1<<16)...); err == nil {
+				t.Fatal("the server accepted 65,536 parameters")
+			}
+			jammed = append(jammed, conn)
+		}
+		for _, conn := range jammed {
+			testenv.Must(t, conn.Close())
+		}
+
+		testenv.Must(t, stores.Operation(t, "payments", b.Store, idem.AtLeastOnce).Verify(t.Context()))
 	}
 }
