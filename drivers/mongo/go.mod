@@ -3,7 +3,7 @@ module github.com/idem-go/idem/drivers/mongo
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
+	github.com/idem-go/idem v0.0.0-20270108155101-f0f8c58d3716
 	go.mongodb.org/mongo-driver/v2 v2.11.0
 )
 

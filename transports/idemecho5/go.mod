@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho5
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
+	github.com/idem-go/idem v0.0.0-20270108155101-f0f8c58d3716
 	github.com/labstack/echo/v5 v5.5.0
 )
 

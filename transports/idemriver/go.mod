@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemriver
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108091122-09c11c361d9e
+	github.com/idem-go/idem v0.0.0-20270108155101-f0f8c58d3716
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/rivertype v0.52.0
 )
