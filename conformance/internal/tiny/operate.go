@@ -45,7 +45,11 @@ func (r Record) toDriverRecord(k driver.Key, now time.Time) driver.Record {
 	}
 	rec.CheckWindow(r.retentionStart(), now)
 	if state == driver.StateClaimed {
-		if !rec.UnknownSince.IsZero() {
+		switch {
+		case rec.UnknownSince.IsZero():
+		case rec.Unfinished:
+			rec.LifeLeft = driver.RetainForever
+		default:
 			rec.LifeLeft = timeLeft(now, addRetention(end, r.Retention))
 		}
 		return rec
