@@ -2,9 +2,8 @@ package admin
 
 import (
 	"context"
+	"strconv"
 	"time"
-
-	"github.com/dustin/go-humanize/english"
 
 	"github.com/idem-go/idem/driver"
 )
@@ -29,7 +28,11 @@ func OverdueWarning(overdue int) string {
 	if overdue <= 0 {
 		return ""
 	}
-	return "No process has picked up " + english.Plural(overdue, "overdue call", "") + ", so a retry may not help. " + checksForOverdueCall
+	calls := strconv.Itoa(overdue) + " overdue call"
+	if overdue > 1 {
+		calls += "s"
+	}
+	return "No process has picked up " + calls + ", so a retry may not help. " + checksForOverdueCall
 }
 
 // Overdue counts the calls from [Store.PendingCalls] for which [Record.CallIsOverdue] is true.

@@ -41,7 +41,8 @@ type payment struct {
 	hasLeft       bool  // the client canceled its call in this round
 	wasPending    bool  // a caller received ErrPending
 
-	givenUp   bool // Resume has said so
+	lostHolds int  // see loseHold
+	givenUp   bool // a notice has said so
 	reopened  bool // an operator has removed an outcome, and the input with it
 	corrected bool // an operator has recorded correctedResult
 }
@@ -80,7 +81,7 @@ func (p *payment) run(ctx context.Context, o order) (int, error) {
 	p.notef("  attempt %d runs with %d cents", attempt.Number(), o.Cents)
 	p.mu.Lock()
 	p.runs++
-	if attempt.Number() > p.runs {
+	if attempt.Number() > p.runs+p.lostHolds {
 		p.breaks("a claim that ran nothing counts as an attempt")
 	}
 	if ctx.Value(tenantKey{}) != p.id {
@@ -132,6 +133,14 @@ func (p *payment) meetTrouble(finished int, run *idem.Attempt) error {
 	}
 	p.dead = p.trouble == die
 	return errTimeout
+}
+
+// loseHold notes a window hold whose reply was lost. idem never revokes one, because a released hold
+// would allow a run, so its lease expires and it counts as an attempt, like a crash.
+func (p *payment) loseHold() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lostHolds++
 }
 
 // hasDied reports, once, that the process of the current run has died.

@@ -17,6 +17,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/integration/internal/mongotest"
+	"github.com/idem-go/idem/internal/format/owner"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -235,8 +236,12 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 		idem.ReplayableSentinel("refused", errRefused), idem.WithFirstFormat(i%2 == 0),
 		idem.WithResumeValues(saveTenant, restoreTenant),
 		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) {
-			if p := c.payments[n.Info.Key]; n.Kind == idem.NoticeNotResumed {
+			switch p := c.payments[n.Info.Key]; {
+			case n.Kind == idem.NoticeNotResumed:
 				p.notef("Resume gives up: %v", n.Err)
+				p.givenUp = true
+			case n.Kind == idem.NoticeOutcomeUnknown && setup.untilDone: // only its implied window makes it unknown
+				p.notef("the window has ended: %v", n.Err)
 				p.givenUp = true
 			}
 		}}),
@@ -376,7 +381,10 @@ func (u *unreliable) Claim(ctx context.Context, p driver.ClaimParams) (driver.Cl
 	}
 
 	if client.arrives {
-		_, _ = u.Driver.Claim(ctx, p)
+		res, _ := u.Driver.Claim(ctx, p)
+		if res.Decision == driver.DecisionClaimed && owner.IsWindowHold(p.Owner) {
+			u.payments[p.Key.ID].loseHold()
+		}
 	}
 	client.leave()
 	return driver.ClaimResult{}, context.Canceled
