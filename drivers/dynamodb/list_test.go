@@ -33,7 +33,7 @@ func TestListOfUnknownOutcomesReadsNoRecordThatCannotBeOne(t *testing.T) {
 	store := tab.open(t)
 	once, windowed, resumable := atMostOnceClaimOf("once"), claimOf("windowed"), claimOf("resumable")
 	windowed.Owner = owner.WithWindow("web-1", time.Hour)
-	resumable.Owner, resumable.Input = windowed.Owner, []byte("input")
+	resumable.Input = []byte("input") // with a window, it could become unknown
 	claim(t, store, resumable)
 	for _, p := range []driver.ClaimParams{once, windowed} {
 		claim(t, store, p)
