@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/hibiken/asynq v0.26.0
-	github.com/idem-go/idem v0.0.0-20270108155101-f0f8c58d3716
+	github.com/idem-go/idem v0.0.0-20270108163009-3a056cf64aaa
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108155101-f0f8c58d3716
+	github.com/idem-go/idem v0.0.0-20270108163009-3a056cf64aaa
 	github.com/rabbitmq/amqp091-go v1.17.0
 )
 
