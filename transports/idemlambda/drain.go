@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/core"
 )
 
 // drainer drains operations when a handler's last running invocation ends. Lambda can't freeze the
@@ -13,9 +14,33 @@ import (
 type drainer struct {
 	operations []*idem.Operation
 
+	// withJobs maps the engine of each operation that may have running jobs to the *latestJob there.
+	// An operation shares its engine with its copies.
+	withJobs sync.Map
+
 	mu        sync.Mutex
 	running   int                // the number of invocations
 	stopDrain context.CancelFunc // stops the latest drain; nil before the first one
+}
+
+// latestJob is allocated for each job, so that a drain can tell whether another one began meanwhile.
+type latestJob struct{ op *idem.Operation }
+
+// noteJob implements [core.JobWatcher].
+func (d *drainer) noteJob(operation any) {
+	if op, ok := operation.(*idem.Operation); ok {
+		d.withJobs.Store(core.Of(op).Engine, &latestJob{op})
+	}
+}
+
+// nextWithJobs returns any operation that received a job since its last drain, or nil.
+func (d *drainer) nextWithJobs() *idem.Operation {
+	for _, value := range d.withJobs.Range {
+		if job, ok := value.(*latestJob); ok {
+			return job.op
+		}
+	}
+	return nil
 }
 
 // begin records the start of an invocation, which takes over the duty to drain.
@@ -43,14 +68,27 @@ func (d *drainer) end(invocation context.Context) {
 		ctx, cancel = context.WithDeadline(needed, deadline.Add(-responseTime))
 		defer cancel()
 	}
-	for _, op := range d.operations {
+	drain := func(op *idem.Operation) {
+		if needed.Err() != nil {
+			return
+		}
+		latest, _ := d.withJobs.Load(core.Of(op).Engine)
 		err := op.Drain(ctx)
 		if needed.Err() != nil {
 			return
 		}
+		d.withJobs.CompareAndDelete(core.Of(op).Engine, latest)
 		if err != nil {
 			loggerOf(op).ErrorContext(invocation, "idemlambda: an outcome may not be stored", "error", err)
 		}
+	}
+
+	for _, op := range d.operations {
+		drain(op)
+	}
+	// A job can enqueue another one on an operation that was already drained.
+	for op := d.nextWithJobs(); op != nil && needed.Err() == nil; op = d.nextWithJobs() {
+		drain(op)
 	}
 }
 
