@@ -22,7 +22,8 @@ func TestErrorOfAHandlerReachesAsynqUnchanged(t *testing.T) {
 		asynq.RevokeTask:                          "dead letter",
 	} {
 		var log testenv.Log
-		once, err := idemasynq.Middleware(stores.Operation(t, "tasks", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger())), idemasynq.Header("key"))
+		once, err := idemasynq.Middleware(stores.Operation(t, "tasks", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger())), idemasynq.Header("key"),
+			idem.WithInputFingerprint("Payload"))
 		testenv.Must(t, err)
 		handler := once(asynq.HandlerFunc(func(context.Context, *asynq.Task) error { return returned }))
 		for range 2 {

@@ -21,7 +21,7 @@ import (
 func behind(t *testing.T, claims int) asynq.MiddlewareFunc {
 	t.Helper()
 	op := stores.Operation(t, "orders", outage.Of(stores.Memory(t), claims), idem.AtLeastOnce)
-	once, err := idemasynq.Middleware(op, idemasynq.Header("key"))
+	once, err := idemasynq.Middleware(op, idemasynq.Header("key"), idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	return once
 }
@@ -86,7 +86,7 @@ func TestOnlyTheWaitForTheStoreEndsBeforeTheDeadline(t *testing.T) {
 			}
 			op, err := idem.New("orders", store, idem.AtLeastOnce)
 			testenv.Must(t, err)
-			once, err := idemasynq.Middleware(op, idemasynq.Header("key"))
+			once, err := idemasynq.Middleware(op, idemasynq.Header("key"), idem.WithInputFingerprint("Payload"))
 			testenv.Must(t, err)
 
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -18,7 +18,7 @@ func TestFinishedStepOutlastsTheDefaultRetries(t *testing.T) {
 	t.Parallel()
 	attempts := contextsOfAFailingTask(t)
 	synctest.Test(t, func(t *testing.T) {
-		once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"))
+		once, err := idemasynq.Middleware(operation(t, idem.AtLeastOnce), idemasynq.Header("key"), idem.WithInputFingerprint("Payload"))
 		testenv.Must(t, err)
 		runs, charges := 0, 0
 		handler := once(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error {

@@ -1,7 +1,8 @@
 // Package idemevent protects event listeners from duplicate dispatches, which happen when an outbox
 // republishes an event or a process crashes before calling every listener, for example.
 //
-//	d, err := idemevent.NewDispatcher[OrderPaid](events)
+//	d, err := idemevent.NewDispatcher[OrderPaid](events,
+//		idemevent.With[OrderPaid](idem.WithInputFingerprint("Order", "Cents")))
 //	err = d.Listen("mail the receipt", mail)
 //	err = d.Listen("tell the warehouse", tell)
 //	…

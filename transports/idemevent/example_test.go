@@ -17,7 +17,7 @@ func (o orderPaid) IdempotencyKey() string { return o.ID }
 func ExampleDispatcher() {
 	store, _ := idemmemory.New()
 	events, _ := idem.New("events", store, idem.AtLeastOnce)
-	d, _ := idemevent.NewDispatcher[orderPaid](events)
+	d, _ := idemevent.NewDispatcher[orderPaid](events, idemevent.With[orderPaid](idem.WithInputFingerprint()))
 	down := true
 	_ = d.Listen("mail the receipt", func(context.Context, orderPaid) error { fmt.Println("mailing"); return nil })
 	_ = d.Listen("tell the warehouse", func(context.Context, orderPaid) error {

@@ -29,7 +29,7 @@ func TestResumedListenerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 			testenv.Must(t, err)
 			return io.ErrUnexpectedEOF
 		}
-		handle, err := idemevent.Listener(op, "ship", ship, idemevent.With[orderPaid](idem.Resumable()))
+		handle, err := idemevent.Listener(op, "ship", ship, idemevent.With[orderPaid](idem.Resumable()), compared[orderPaid]())
 		testenv.Must(t, err)
 		_ = handle(t.Context(), orderPaid{ID: "7"}) // fails after its first step
 

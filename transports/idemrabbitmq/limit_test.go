@@ -67,7 +67,7 @@ func TestMessageOfAQuorumQueueIsHandledOrSavedButNeverBoth(t *testing.T) {
 func quietHandler[M any](t *testing.T, key idem.KeyFunc[M], fn func(context.Context, M) error) func(context.Context, M) idemqueue.Decision {
 	t.Helper()
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
-	handle, err := idemqueue.Handler(op, "charge", key, fn)
+	handle, err := idemqueue.Handler(op, "charge", key, fn, idem.WithoutFingerprint()) // M isn't always a delivery
 	testenv.Must(t, err)
 	return handle
 }
@@ -301,4 +301,76 @@ func TestRunningConsumerRequeuesAMessageThatHasOneDeliveryLeft(t *testing.T) {
 			t.Errorf("got %q, want it to be requeued before Settle returns", told)
 		}
 	})
+}
+
+func TestQueueWithoutAnExchangeKeepsSpareDeliveries(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		limit       int
+		hasExchange bool
+		wantLastTry int
+	}{{3, false, 4}, {8, false, 7}, {20, false, 16}, {100, false, 96}, {20, true, 21}} {
+		for name, settle := range settlers {
+			synctest.Test(t, func(t *testing.T) {
+				var saved []error
+				dead := savingInto(&saved)
+				dead.DeliveryLimit, dead.Exchange = c.limit, c.hasExchange
+				tries := 0
+				handle := failingHandler(t, idem.AtLeastOnce, errProviderDown, &tries)
+
+				for len(saved) == 0 && tries <= c.limit {
+					m := lastDelivery(new(settlement))
+					m.Headers["x-delivery-count"] = int64(tries)
+					testenv.Must(t, settle(t.Context(), m, handle, dead))
+				}
+				if tries != c.wantLastTry || len(saved) != 1 {
+					t.Errorf("%s with %+v: got %d tries and the dead letters %v", name, c, tries, saved)
+				}
+			})
+		}
+	}
+}
+
+func TestMessageIsSavedAlthoughItsConsumerCrashedDuringItsLastTry(t *testing.T) {
+	t.Parallel()
+	const limit = 4
+	ch, orders, _ := queues(t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": limit})
+	publishOrder(t, ch, orders)
+	handle := failingHandler(t, idem.AtLeastOnce, errProviderDown, new(int))
+
+	crashing, err := dial(t).Channel()
+	testenv.Must(t, err)
+	crashInstead := func(context.Context, amqp.Delivery, error) error { return crashing.Close() }
+	for err == nil {
+		err = idemrabbitmq.Handle(t.Context(), nextOrder(t, crashing, orders), handle, idemrabbitmq.DeadLetters{DeliveryLimit: limit, Save: crashInstead})
+	}
+
+	var saved []error
+	dead := savingInto(&saved)
+	dead.DeliveryLimit = limit
+	testenv.Must(t, idemrabbitmq.Handle(t.Context(), nextOrder(t, ch, orders), handle, dead))
+	if len(saved) != 1 {
+		t.Errorf("got the dead letters %v, want one", saved)
+	}
+}
+
+func TestClassicQueueBacksOffOnlyForFailuresThatCountTowardTheLimit(t *testing.T) {
+	t.Parallel()
+	for failure, want := range map[error]time.Duration{errors.New("status 503"): 21300 * time.Millisecond, errProviderDown: time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)))
+			handle, err := idemqueue.Handler(op, "charge", idemrabbitmq.MessageID, func(context.Context, amqp.Delivery) error { return failure },
+				idem.WithInputFingerprint("Body"), idemqueue.WithMaxFailures(10))
+			testenv.Must(t, err)
+
+			began := time.Now()
+			for range 10 {
+				m := amqp.Delivery{Acknowledger: new(settlement), MessageId: "order-7", Redelivered: true}
+				testenv.Must(t, idemrabbitmq.Handle(t.Context(), m, handle, exchange))
+			}
+			if took := time.Since(began); took != want {
+				t.Errorf("%v: ten attempts took %v, want %v", failure, took, want)
+			}
+		})
+	}
 }

@@ -23,7 +23,8 @@ func TestErrorOfAWorkerReachesRiverUnchanged(t *testing.T) {
 		river.JobSnooze(time.Minute):          "",
 	} {
 		var log testenv.Log
-		once, err := idemriver.Middleware(stores.Operation(t, "jobs", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger())), idemriver.Arg("order"))
+		once, err := idemriver.Middleware(stores.Operation(t, "jobs", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger())), idemriver.Arg("order"),
+			idem.WithInputFingerprint("EncodedArgs"))
 		testenv.Must(t, err)
 		for range 2 {
 			job := &rivertype.JobRow{ID: 12, Kind: "charge", EncodedArgs: []byte(`{"order":7}`)}

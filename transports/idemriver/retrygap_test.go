@@ -21,7 +21,7 @@ func TestFinishedStepOutlastsTheDefaultRetries(t *testing.T) {
 		"panic": func() error { panic(errBroken) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			once, err := idemriver.Middleware(operation(t, idem.AtLeastOnce), idemriver.Metadata("key"))
+			once, err := idemriver.Middleware(operation(t, idem.AtLeastOnce), idemriver.Metadata("key"), idem.WithInputFingerprint("EncodedArgs"))
 			testenv.Must(t, err)
 			runs, charges := 0, 0
 			attempt := func(row *rivertype.JobRow) {

@@ -23,7 +23,7 @@ func ExampleConsumer() { //nolint:testableexamples // see above
 	orders, _ := idem.New("orders", store, idem.AtLeastOnce)
 	handle, err := idemqueue.Handler(orders, "charge", idemstreams.Field("idempotency-key"), func(context.Context, idemstreams.Entry) error {
 		return nil // charge the card
-	})
+	}, idem.WithInputFingerprint("FieldValues"))
 	if err != nil {
 		log.Fatal(err) //nolint:gocritic // the process ends anyway
 	}

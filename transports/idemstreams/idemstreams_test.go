@@ -127,7 +127,7 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 			t.Errorf("got %d deliveries, %v, want 1", deliveries, err)
 		}
 		return nil
-	})
+	}, idem.WithInputFingerprint("FieldValues"))
 	testenv.Must(t, err)
 	testenv.Must(t, c.Run(ctx, handle))
 }
@@ -141,7 +141,7 @@ func TestDeadLetterSurvivesAFailureToMoveIt(t *testing.T) {
 	handle, err := idemqueue.Handler(op, "charge", idemstreams.Field("key"), func(context.Context, idemstreams.Entry) error {
 		runs++
 		return context.DeadlineExceeded
-	})
+	}, idem.WithInputFingerprint("FieldValues"))
 	testenv.Must(t, err)
 	handleOne := func() error {
 		ctx, stop := context.WithCancel(t.Context())

@@ -59,12 +59,13 @@ var ofTransports = map[string]scenario{
 		return describe("heard", listener(ctx, p.key))
 	},
 	"river": func(ctx context.Context, p *play) string {
-		middleware := value(idemriver.Middleware(p.operation(idem.AtLeastOnce), idemriver.Metadata("key")))
+		middleware := value(idemriver.Middleware(p.operation(idem.AtLeastOnce), idemriver.Metadata("key"), idem.WithoutFingerprint()))
 		job := &rivertype.JobRow{Kind: "bill", Metadata: toJSON(map[string]string{"key": p.key})}
 		return describe("worked", middleware.Work(ctx, job, func(ctx context.Context) error { return p.handle(ctx, p.key) }))
 	},
 	"asynq": func(ctx context.Context, p *play) string {
-		middleware := value(idemasynq.Middleware(p.operation(idem.AtLeastOnce), func(t *asynq.Task) (string, error) { return string(t.Payload()), nil }))
+		middleware := value(idemasynq.Middleware(p.operation(idem.AtLeastOnce), func(t *asynq.Task) (string, error) { return string(t.Payload()), nil },
+			idem.WithoutFingerprint()))
 		handler := middleware(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error { return p.handle(ctx, p.key) }))
 		return describe("processed", handler.ProcessTask(ctx, asynq.NewTask("bill", []byte(p.key))))
 	},
@@ -134,7 +135,7 @@ func overWatermill(ctx context.Context, p *play) string {
 	check(topics.Publish("orders", message.NewMessage(p.key, nil)))
 
 	router := value(message.NewRouter(message.RouterConfig{}, watermill.NopLogger{}))
-	router.AddMiddleware(value(idemwatermill.Middleware(p.operation(idem.AtLeastOnce), idemwatermill.UUID)))
+	router.AddMiddleware(value(idemwatermill.Middleware(p.operation(idem.AtLeastOnce), idemwatermill.UUID, idem.WithoutFingerprint())))
 	router.AddHandler("bill", "orders", topics, "receipts", topics, func(m *message.Message) ([]*message.Message, error) {
 		return []*message.Message{message.NewMessage(value(p.charge(m.Context())), nil)}, nil
 	})

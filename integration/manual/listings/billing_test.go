@@ -199,6 +199,7 @@ func TestRiverJobThatSucceededDoesNotRunAgainButJobsWithoutAKeyDo(t *testing.T) 
 			idem.WithRetention(7*24*time.Hour))
 		testenv.Must(t, err)
 		once, err := idemriver.Middleware(reminders, idemriver.Arg("key"),
+			idem.WithInputFingerprint("EncodedArgs"),
 			idemqueue.WithOptionalKey())
 		testenv.Must(t, err)
 

@@ -143,7 +143,7 @@ func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 }
 
 func workingOnRiver(kind string, opts ...idem.WrapOption) version {
-	opts = append(opts, idem.WithFailurePolicy(idem.PolicyCache))
+	opts = append(opts, idem.WithFailurePolicy(idem.PolicyCache), idem.WithInputFingerprint("EncodedArgs"))
 	return func(p *process) endpoint {
 		protect := must(idemriver.Middleware(p.ordersOp(), idemriver.Arg("order"), opts...))
 		return func(ctx context.Context, order string) (string, error) {

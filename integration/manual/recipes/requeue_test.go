@@ -37,7 +37,7 @@ func (s *shop) startOrderConsumer(g idem.Guarantee, opts ...idem.WrapOption) (*p
 			return idem.Permanent(err)
 		}
 		return err
-	}, opts...))
+	}, append(opts, idem.WithInputFingerprint("Item"))...))
 	return p, func(o queuedOrder) idemqueue.Action { return handle(p.ctx, o).Action }
 }
 
@@ -99,7 +99,7 @@ func TestCorrectedMessageUnderANewKeyRepeatsWhatTheOriginalDid(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newShop(t)
-			_, deliver := s.startOrderConsumer(idem.AtLeastOnce, idem.WithInputFingerprint("Item"))
+			_, deliver := s.startOrderConsumer(idem.AtLeastOnce)
 			s.bank.next(decline)
 			expect(t, "the original", deliver(queuedOrder{Key: "o7", Item: c.item}), idemqueue.DeadLetter)
 

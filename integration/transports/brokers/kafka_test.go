@@ -36,7 +36,7 @@ var kafkaBroker = broker{
 		})
 	},
 	consume: func(ctx context.Context, do task, c *consumer) error {
-		handle, err := handler(c, idemkafka.Header(keyHeader))
+		handle, err := handler(c, idemkafka.Header(keyHeader), "Value")
 		if err != nil {
 			return err
 		}

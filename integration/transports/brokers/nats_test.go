@@ -48,7 +48,7 @@ var natsBroker = broker{
 	},
 	consume: func(ctx context.Context, do task, c *consumer) error {
 		_, js := connect(ctx, do.Address)
-		handle, err := handler(c, idemnats.Header(keyHeader))
+		handle, err := handler(c, idemnats.Header(keyHeader), "Data")
 		if err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func runJob(t *testing.T, op *idem.Operation, work func(context.Context, *river.
 	ctx := context.WithoutCancel(t.Context())
 	pool, config := riverSchema(t)
 	if op != nil {
-		once, err := idemriver.Middleware(op, idemriver.Arg("order"))
+		once, err := idemriver.Middleware(op, idemriver.Arg("order"), idem.WithInputFingerprint("EncodedArgs"))
 		testenv.Must(t, err)
 		config.Middleware = []rivertype.Middleware{once}
 	}

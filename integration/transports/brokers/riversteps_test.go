@@ -63,7 +63,7 @@ func startTransfers(t *testing.T, g idem.Guarantee, work func(context.Context, *
 	if g != withoutIdem {
 		op, err := idem.New("transfers", store, g, idem.WithLogger(config.Logger))
 		testenv.Must(t, err)
-		once, err := idemriver.Middleware(op, idemriver.Arg("order"))
+		once, err := idemriver.Middleware(op, idemriver.Arg("order"), idem.WithInputFingerprint("EncodedArgs"))
 		testenv.Must(t, err)
 		config.Middleware = []rivertype.Middleware{once}
 	}

@@ -44,6 +44,11 @@ func newService(t *testing.T, g idem.Guarantee, opts ...idem.WrapOption) *servic
 	return s
 }
 
+// comparing returns the service's options, along with a fingerprint of the message's field.
+func (s *service) comparing(field string) []idem.WrapOption {
+	return append([]idem.WrapOption{idem.WithInputFingerprint(field)}, s.opts...)
+}
+
 func (s *service) workers() int { return cmp.Or(s.concurrency, workers) }
 
 func (s *service) withMessageTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -56,6 +61,9 @@ func (s *service) withMessageTimeout(ctx context.Context) (context.Context, cont
 func (s *service) book(ctx context.Context, body string) error {
 	if strings.HasPrefix(body, "<") {
 		return idem.Permanent(errors.New("not JSON"))
+	}
+	if body == "panic" {
+		panic("a bug")
 	}
 	if strings.HasPrefix(body, "booked before") {
 		return errors.New("the order exists")
@@ -174,4 +182,36 @@ func TestMessagesThatAlwaysFailBlockNoOtherWithALimit(t *testing.T) {
 			t.Errorf("got the log %q, want %d dead letters", s.log.Lines(), len(orders))
 		}
 	})
+}
+
+func TestChangedMessageIsADeadLetterButADuplicateIsNot(t *testing.T) {
+	t.Parallel()
+	eachQueue(t, func(t *testing.T, fill func(*testing.T, []order) queue) {
+		t.Helper()
+		first, changed := order{"order-7", "500"}, order{"order-7", "900"}
+		s := newService(t, idem.AtLeastOnce)
+		s.concurrency = 1
+		s.consumeUntil(t, fill(t, []order{first}), 1, 0)
+		s.consumeUntil(t, fill(t, append([]order{first, changed}, numbered(1)...)), 2, 1)
+		s.wants(t, append(numbered(1), first))
+		s.log.WantLines(t, 1, "dead letter", "order-7")
+	})
+}
+
+func TestPanicCountsAsAFailureWhereTheAdapterOwnsTheGoroutine(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"nats", "rabbitmq", "kafka", "redis streams"} {
+		for g, reason := range map[idem.Guarantee]string{idem.AtLeastOnce: "WithMaxFailures(2)", idem.AtMostOnce: "a bug"} {
+			t.Run(name+"/"+g.String(), func(t *testing.T) {
+				t.Parallel()
+				s := newService(t, g, idemqueue.WithMaxFailures(2))
+				s.consumeUntil(t, queues[name](t, append([]order{{"order-bad", "panic"}}, numbered(3)...)), 3, 1)
+				s.wants(t, numbered(3))
+				s.log.WantLines(t, 1, "dead letter", "order-bad", "the handler panicked", reason)
+				if got := s.log.Lines("function panicked", "(*service).book"); len(got) == 0 {
+					t.Errorf("got the log %q, want the panic's stack", s.log.Lines())
+				}
+			})
+		}
+	}
 }

@@ -98,6 +98,10 @@ var queuesWithLimitedDeliveries = map[string]func(*testing.T, []order) queue{
 	"nats with Handle": natsQueueWithHandle,
 	"rabbitmq quorum queue": func(t *testing.T, orders []order) queue {
 		t.Helper()
+		return rabbitQueueWith(t, orders, quorumQueueArgs, nil)
+	},
+	"rabbitmq quorum queue with Handle": func(t *testing.T, orders []order) queue {
+		t.Helper()
 		return rabbitQueueWith(t, orders, quorumQueueArgs, subscribeUntilStop)
 	},
 	"rabbitmq quorum queue that stays subscribed": func(t *testing.T, orders []order) queue {
@@ -112,7 +116,7 @@ func natsQueueWithHandle(t *testing.T, orders []order) queue {
 	t.Helper()
 	consumer := natsConsumer(t, orders, natsMaxDeliver)
 	return func(ctx context.Context, s *service) error {
-		handle, err := handlerOf(s, idemnats.Header(keyHeader), func(m jetstream.Msg) string { return string(m.Data()) })
+		handle, err := handlerOf(s, idemnats.Header(keyHeader), "Data", func(m jetstream.Msg) string { return string(m.Data()) })
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ var streamsBroker = broker{
 		})
 	},
 	consume: func(ctx context.Context, do task, c *consumer) error {
-		handle, err := handler(c, idemstreams.Field(keyHeader))
+		handle, err := handler(c, idemstreams.Field(keyHeader), "FieldValues")
 		if err != nil {
 			return err
 		}

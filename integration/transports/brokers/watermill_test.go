@@ -92,7 +92,7 @@ func (s *watermillShop) record(m *message.Message) error {
 func (s *watermillShop) consume(t *testing.T, beforeIdem ...message.HandlerMiddleware) <-chan string {
 	t.Helper()
 	op := stores.Operation(t, "orders", s.store, idem.AtLeastOnce, idem.WithOwnTransaction(), idem.WithLogger(slog.New(slog.DiscardHandler)))
-	once, err := idemwatermill.Middleware(op, idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 
 	delivered := make(chan string)

@@ -267,7 +267,7 @@ func sendToProcessor(t *testing.T, op *idem.Operation, fn work) receipt {
 
 func sendAsynqTask(t *testing.T, op *idem.Operation, fn work) receipt {
 	t.Helper()
-	once, err := idemasynq.Middleware(op, idem.KeyOf(func(*asynq.Task) string { return key }))
+	once, err := idemasynq.Middleware(op, idem.KeyOf(func(*asynq.Task) string { return key }), idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	handler := once(asynq.HandlerFunc(func(ctx context.Context, _ *asynq.Task) error { return fn(ctx) }))
 	err = handler.ProcessTask(deliveryContext(t), asynq.NewTask("book", nil))
@@ -276,7 +276,7 @@ func sendAsynqTask(t *testing.T, op *idem.Operation, fn work) receipt {
 
 func sendRiverJob(t *testing.T, op *idem.Operation, fn work) receipt {
 	t.Helper()
-	once, err := idemriver.Middleware(op, idem.KeyOf(func(*rivertype.JobRow) string { return key }))
+	once, err := idemriver.Middleware(op, idem.KeyOf(func(*rivertype.JobRow) string { return key }), idem.WithInputFingerprint("EncodedArgs"))
 	testenv.Must(t, err)
 	err = once.Work(deliveryContext(t), &rivertype.JobRow{Kind: "book"}, fn)
 	return receiptOfJob(err, errors.As(err, new(*rivertype.JobCancelError)))
@@ -284,7 +284,7 @@ func sendRiverJob(t *testing.T, op *idem.Operation, fn work) receipt {
 
 func sendWatermillMessage(t *testing.T, op *idem.Operation, fn work) receipt {
 	t.Helper()
-	once, err := idemwatermill.Middleware(op, idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	handle := once(func(m *message.Message) ([]*message.Message, error) { return nil, fn(m.Context()) })
 

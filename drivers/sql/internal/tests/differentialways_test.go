@@ -281,7 +281,8 @@ func (b *bank) serveHTTP(op *idem.Operation, sendsKey bool) keyedCall {
 // consumeBatch delivers the withdrawal after another message of the same batch.
 func (b *bank) consumeBatch(op *idem.Operation) keyedCall {
 	b.t.Helper()
-	handle, err := idemqueue.BatchHandler(op, "consume", withdrawalKey, func(ctx context.Context, w withdrawal) error { return w.body(ctx) })
+	handle, err := idemqueue.BatchHandler(op, "consume", withdrawalKey, func(ctx context.Context, w withdrawal) error { return w.body(ctx) },
+		idem.WithoutFingerprint())
 	testenv.Must(b.t, err)
 	return func(ctx context.Context, key string, body differential.Body) error {
 		if decision := handle(ctx, []withdrawal{{key + "-earlier", useTx}, {key, body}})[1]; decision.Action != idemqueue.Ack {

@@ -25,7 +25,7 @@ func TestDeadLetterSurvivesAShutdownWhileItCannotBeStored(t *testing.T) {
 	handle, err := idemqueue.Handler(op, "charge", key, func(context.Context, *kgo.Record) error {
 		runs++
 		return context.DeadlineExceeded
-	})
+	}, idem.WithInputFingerprint("Value"))
 	testenv.Must(t, err)
 	handleOne := func(dead func(context.Context, *kgo.Record, error) error) error {
 		ctx, stop := context.WithCancel(t.Context())

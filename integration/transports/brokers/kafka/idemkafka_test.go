@@ -128,7 +128,7 @@ func Example() {
 			cancel()
 		}
 		return nil
-	})
+	}, idem.WithInputFingerprint("Value"))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -141,7 +141,7 @@ func Example() {
 	handle, err := idemqueue.Handler(orders, "charge", idemnats.Header("Idempotency-Key"), func(_ context.Context, m jetstream.Msg) error {
 		fmt.Println("charging", string(m.Data()))
 		return nil
-	})
+	}, idem.WithInputFingerprint("Data"))
 	if err != nil {
 		fmt.Println(err)
 		return

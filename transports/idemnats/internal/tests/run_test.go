@@ -33,7 +33,7 @@ func TestOutageOfTheStoreUsesUpNoDeliveries(t *testing.T) {
 	handle, err := idemqueue.Handler(op, "charge", idemnats.Header("key"), func(context.Context, jetstream.Msg) error {
 		cancel()
 		return nil
-	})
+	}, idem.WithInputFingerprint("Data"))
 	testenv.Must(t, err)
 	_, err = js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders", Header: nats.Header{"key": {"order-7"}}})
 	testenv.Must(t, err)
@@ -141,7 +141,7 @@ func TestMessageReachesItsHandlerAgain(t *testing.T) {
 			}
 			cancel()
 			return m.Ack()
-		})
+		}, idem.WithInputFingerprint("Data"))
 		testenv.Must(t, err)
 		if err := idemnats.Run(ctx, consumer, 1, handle, idemqueue.KeptByBroker); err != nil || runs != 2 {
 			t.Errorf("%s: got %v and %d runs, want 2 runs", name, err, runs)
@@ -181,7 +181,7 @@ func TestOnlyTheLastFailedDeliveryIsReportedAsADeadLetter(t *testing.T) {
 				stop()
 			}
 			return errors.New("no such customer")
-		})
+		}, idem.WithInputFingerprint("Data"))
 		testenv.Must(t, err)
 		testenv.Must(t, idemnats.Run(ctx, consumer, 1, handle, idemqueue.KeptByBroker))
 		log.WantLines(t, deadLetters, "idem: dead letter", "order-7")
@@ -193,7 +193,8 @@ func TestLastDeliveryThatAStopRefusesIsReportedAsADeadLetter(t *testing.T) {
 	_, consumer := consumerOfOne(t, jetstream.ConsumerConfig{MaxDeliver: 1})
 	var log testenv.Log
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(log.Logger()))
-	handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(context.Context, jetstream.Msg) error { return nil })
+	handle, err := idemqueue.Handler(op, "charge", idemnats.MessageID, func(context.Context, jetstream.Msg) error { return nil },
+		idem.WithInputFingerprint("Data"))
 	testenv.Must(t, err)
 
 	ctx, stop := context.WithCancel(t.Context())

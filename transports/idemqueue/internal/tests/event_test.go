@@ -42,7 +42,7 @@ func TestEvents(t *testing.T) {
 var eventRules = map[string]func(*testing.T, *idem.Operation){
 	"a second dispatch runs only the listeners that have not succeeded": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
-		d, err := idemevent.NewDispatcher[orderPaid](op)
+		d, err := idemevent.NewDispatcher[orderPaid](op, idemevent.With[orderPaid](idem.WithInputFingerprint()))
 		testenv.Must(t, err)
 		var ran []string
 		broken := true
@@ -79,7 +79,7 @@ var eventRules = map[string]func(*testing.T, *idem.Operation){
 		t.Helper()
 		runs := 0
 		for range 2 {
-			d, err := idemevent.NewDispatcher[orderPaid](op)
+			d, err := idemevent.NewDispatcher[orderPaid](op, idemevent.With[orderPaid](idem.WithInputFingerprint()))
 			testenv.Must(t, err)
 			testenv.Must(t, d.Listen("mail", func(context.Context, orderPaid) error { runs++; return nil }))
 			testenv.Must(t, d.Dispatch(t.Context(), orderPaid{"o-1"}))
@@ -93,7 +93,7 @@ var eventRules = map[string]func(*testing.T, *idem.Operation){
 		payments := stores.Operation(t, "payments", stores.Memory(t), idem.AtMostOnce)
 		timeout := func(context.Context) error { return context.DeadlineExceeded }
 		_ = idem.Do(t.Context(), "pay-1", timeout, idem.On(payments)) // the outcome of this payment is unknown
-		d, err := idemevent.NewDispatcher[orderPaid](op)
+		d, err := idemevent.NewDispatcher[orderPaid](op, idemevent.With[orderPaid](idem.WithInputFingerprint()))
 		testenv.Must(t, err)
 		testenv.Must(t, d.Listen("pay", func(ctx context.Context, _ orderPaid) error { return idem.Do(ctx, "pay-1", timeout, idem.On(payments)) }))
 		if err := d.Dispatch(t.Context(), orderPaid{"o-1"}); !errors.Is(err, idem.ErrOutcomeUnknown) {
@@ -102,7 +102,7 @@ var eventRules = map[string]func(*testing.T, *idem.Operation){
 	},
 	"an event without a key is an error": func(t *testing.T, op *idem.Operation) {
 		t.Helper()
-		d, err := idemevent.NewDispatcher[orderPaid](op)
+		d, err := idemevent.NewDispatcher[orderPaid](op, idemevent.With[orderPaid](idem.WithInputFingerprint()))
 		testenv.Must(t, err)
 		for _, name := range []string{"one", "two"} {
 			testenv.Must(t, d.Listen(name, func(context.Context, orderPaid) error {

@@ -42,7 +42,7 @@ func TestFirstKeyFallsBackOnlyIfItsLookupHadNoOutage(t *testing.T) {
 		runs := 0
 		key := idemqueue.FirstKey(func(message) (string, error) { return "", c.lookupErr }, keyOf)
 		handle, err := idemqueue.Handler(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), "charge", key,
-			func(context.Context, message) error { runs++; return nil })
+			func(context.Context, message) error { runs++; return nil }, byCents)
 		testenv.Must(t, err)
 		if d := handle(t.Context(), message{Header: "k"}); d.Action != c.want || runs != c.wantRuns {
 			t.Errorf("%s: got %+v after %d runs, want %v after %d", name, d, runs, c.want, c.wantRuns)

@@ -25,7 +25,7 @@ func TestMessageWithoutAKeyCanStoreAJob(t *testing.T) {
 		})
 		testenv.Must(t, err)
 		handle, err := idemqueue.Handler(stores.Operation(t, "orders", store, g), "ship", keyOf,
-			func(ctx context.Context, _ message) error { return announce(ctx, "1001") }, idemqueue.WithOptionalKey())
+			func(ctx context.Context, _ message) error { return announce(ctx, "1001") }, idemqueue.WithOptionalKey(), byCents)
 		testenv.Must(t, err)
 
 		d := handle(t.Context(), message{})

@@ -65,7 +65,8 @@ func TestUndeclaredErrorsCountTowardsTheLimit(t *testing.T) {
 		op := stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g)
 		c := &consumer{}
 		var err error
-		c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, idemqueue.WithMaxFailures(2))
+		c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, idemqueue.WithMaxFailures(2),
+			byCents)
 		testenv.Must(t, err)
 
 		for i, err := range []error{errBroken, idem.Transient(errBroken), context.DeadlineExceeded} {
@@ -127,7 +128,7 @@ func TestViolatedConstraintCountsTowardsTheLimit(t *testing.T) {
 					return err
 				}
 				return nil
-			}, idemqueue.WithMaxFailures(2))
+			}, idemqueue.WithMaxFailures(2), byCents)
 			testenv.Must(t, err)
 
 			for _, want := range []idemqueue.Action{idemqueue.Retry, idemqueue.DeadLetter} {
@@ -151,7 +152,7 @@ func TestMessagesThatNobodyCanTellApartShareNoCount(t *testing.T) {
 func TestLimitBelowOneIsRefused(t *testing.T) {
 	t.Parallel()
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
-	_, err := idemqueue.Handler(op, "book", keyOf, func(context.Context, message) error { return nil }, idemqueue.WithMaxFailures(0))
+	_, err := idemqueue.Handler(op, "book", keyOf, func(context.Context, message) error { return nil }, idemqueue.WithMaxFailures(0), byCents)
 	if !errors.Is(err, idem.ErrConfig) {
 		t.Errorf("got %v, want idem.ErrConfig", err)
 	}

@@ -44,7 +44,7 @@ func TestMessageWithoutAnOptionalKeyHasStepsOrATransaction(t *testing.T) {
 				return g == idem.ExactlyOnce, nil
 			}
 			return idem.Step(ctx, "charge", func(context.Context) (bool, error) { return g != idem.ExactlyOnce, nil })
-		}, idemqueue.WithOptionalKey())
+		}, idemqueue.WithOptionalKey(), byCents)
 		testenv.Must(t, err)
 
 		if ok, d := process(t.Context(), message{}); !ok || d.Action != idemqueue.Ack {
@@ -56,7 +56,7 @@ func TestMessageWithoutAnOptionalKeyHasStepsOrATransaction(t *testing.T) {
 func TestMessageWhoseKeyFunctionFailsIsNotLetThrough(t *testing.T) {
 	t.Parallel()
 	handle, err := idemqueue.Handler(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), "charge",
-		func(message) (string, error) { return "", errBroken }, func(context.Context, message) error { return nil }, idemqueue.WithOptionalKey())
+		func(message) (string, error) { return "", errBroken }, func(context.Context, message) error { return nil }, idemqueue.WithOptionalKey(), byCents)
 	testenv.Must(t, err)
 	if d := handle(t.Context(), message{}); d.Action != idemqueue.DeadLetter || !errors.Is(d.Err, errBroken) {
 		t.Errorf("got %+v, want a dead letter because of errBroken", d)
@@ -72,7 +72,7 @@ func TestOnlyAMarkedOutageOfAKeyFunctionIsRedelivered(t *testing.T) {
 		idem.Transient(down): idemqueue.Retry, down: idemqueue.DeadLetter, idem.Permanent(idem.Transient(down)): idemqueue.DeadLetter,
 	} {
 		handle, err := idemqueue.Handler(op, "charge", func(message) (string, error) { return "", keyErr },
-			func(context.Context, message) error { t.Error("the handler ran without a key"); return nil }, idemqueue.WithOptionalKey())
+			func(context.Context, message) error { t.Error("the handler ran without a key"); return nil }, idemqueue.WithOptionalKey(), byCents)
 		testenv.Must(t, err)
 		if d := handle(t.Context(), message{}); d.Action != want || !errors.Is(d.Err, down) {
 			t.Errorf("got %+v, want the action %v because of %v", d, want, keyErr)
@@ -88,7 +88,7 @@ func TestFirstKeyDoesNotChargeUnderAnotherKeyDuringAnOutage(t *testing.T) {
 	c, m := new(consumer), message{Header: "k"}
 	var err error
 	c.handle, err = idemqueue.Handler(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), "charge", key,
-		func(context.Context, message) error { c.runs++; return nil })
+		func(context.Context, message) error { c.runs++; return nil }, byCents)
 	testenv.Must(t, err)
 
 	c.wants(t, m, idemqueue.Ack, 1)
@@ -118,7 +118,7 @@ func TestBatchKeepsTheOrderWithinAGroup(t *testing.T) {
 					booked[m.ID] = append(booked[m.ID], m.Header)
 				}
 				return failures[m.Header]
-			}, idemqueue.WithOrder(func(m message) string { return m.ID }))
+			}, idemqueue.WithOrder(func(m message) string { return m.ID }), byCents)
 		testenv.Must(t, err)
 
 		batch := []message{
@@ -144,7 +144,7 @@ func TestOrderIsRefusedWhereItWouldBeIgnored(t *testing.T) {
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, message) error { return nil }
 	for name, err := range map[string]error{
-		"no batch":     testenv.ErrorOf(idemqueue.Handler(op, "charge", keyOf, fn, idemqueue.WithOrder(func(m message) string { return m.ID }))),
+		"no batch":     testenv.ErrorOf(idemqueue.Handler(op, "charge", keyOf, fn, idemqueue.WithOrder(func(m message) string { return m.ID }), byCents)),
 		"another type": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", keyOf, fn, idemqueue.WithOrder(func(s string) string { return s }))),
 		"nil":          testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", keyOf, fn, idemqueue.WithOrder[message](nil))),
 		"Wrap": testenv.ErrorOf(idem.Wrap(op, "charge", keyOf, func(context.Context, message) (int, error) { return 0, nil },
@@ -170,7 +170,7 @@ func TestStopLetsAHandlerFinishWithinTheLimit(t *testing.T) {
 					case <-time.After(needs):
 					}
 					return ctx.Err()
-				})
+				}, byCents)
 			testenv.Must(t, err)
 
 			began := time.Now()
@@ -207,7 +207,7 @@ func TestHandlerThatFinishesAfterAStopCanHandleOtherMessages(t *testing.T) {
 		func(ctx context.Context, m message) error {
 			stop()
 			return inner.handle(ctx, m).Err
-		})
+		}, byCents)
 	testenv.Must(t, err)
 	if d := handle(ctx, message{Header: "k"}); d.Action != idemqueue.Ack || inner.runs != 1 {
 		t.Errorf("got %+v after %d inner runs, want Ack after 1", d, inner.runs)

@@ -44,7 +44,7 @@ func TestMessagesOfABatchAreKeptUntilTheStoreAnswers(t *testing.T) {
 			defer mu.Unlock()
 			runs[m.Header]++
 			return nil
-		})
+		}, byCents)
 		testenv.Must(t, err)
 		for i, d := range handle(t.Context(), []message{{Header: "a"}, {}, {Header: "b"}}) {
 			if want := map[bool]idemqueue.Action{true: idemqueue.DeadLetter, false: idemqueue.Ack}[i == 1]; d.Action != want {
@@ -87,9 +87,9 @@ func TestMessageWhoseCommitIsRefusedIsRetriedByTheBroker(t *testing.T) {
 		return struct{}{}, err
 	})
 	fn := func(ctx context.Context, _ message) error { _, err := order(ctx); return err }
-	one, err := idemqueue.Handler(op, "order", keyOf, fn)
+	one, err := idemqueue.Handler(op, "order", keyOf, fn, byCents)
 	testenv.Must(t, err)
-	many, err := idemqueue.BatchHandler(op, "orders", keyOf, fn)
+	many, err := idemqueue.BatchHandler(op, "orders", keyOf, fn, byCents)
 	testenv.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // ends the test if the consumer wrongly keeps the message
 	defer cancel()

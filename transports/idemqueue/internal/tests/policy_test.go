@@ -23,9 +23,9 @@ func TestOperationsPolicyCacheIsRefusedUnlessTheHandlerHasAPolicy(t *testing.T) 
 
 	for _, op := range []*idem.Operation{stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, cache), derived} {
 		for name, err := range map[string]error{
-			"Handler":      testenv.ErrorOf(idemqueue.Handler(op, "charge", keyOf, handle, idem.WithWait(0))),
-			"Processor":    testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, process)),
-			"BatchHandler": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", keyOf, handle)),
+			"Handler":      testenv.ErrorOf(idemqueue.Handler(op, "charge", keyOf, handle, idem.WithWait(0), byCents)),
+			"Processor":    testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, process, byCents)),
+			"BatchHandler": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", keyOf, handle, byCents)),
 			"Listener":     testenv.ErrorOf(idemevent.Listener(op, "charge", handle, idemevent.WithKey(keyOf))),
 		} {
 			if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "its own WithFailurePolicy") {

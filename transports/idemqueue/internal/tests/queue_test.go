@@ -27,6 +27,8 @@ type message struct {
 
 func keyOf(m message) (string, error) { return m.Header, nil }
 
+var byCents = idem.WithInputFingerprint("Cents")
+
 // brokenIsStorable makes errBroken a failure that an operation can store. idem.Permanent would also
 // make it a dead letter.
 var brokenIsStorable = idem.WithClassifier(func(err error) idem.FailureKind {
@@ -55,7 +57,7 @@ func consumeOn(t *testing.T, op *idem.Operation, opts ...idem.WrapOption) *consu
 	t.Helper()
 	c := &consumer{end: func() error { return nil }}
 	var err error
-	c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, opts...)
+	c.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { c.runs++; return c.end() }, append(opts, byCents)...)
 	testenv.Must(t, err)
 	return c
 }
@@ -117,10 +119,10 @@ func TestHandlersOfOneOperationDoNotShareKeys(t *testing.T) {
 	ran := map[string]int{}
 	for _, name := range []string{"charge", "ship", "charge many", "ship many"} {
 		does := func(context.Context, message) error { ran[name]++; return nil }
-		one, err := idemqueue.Handler(op, name, keyOf, does)
+		one, err := idemqueue.Handler(op, name, keyOf, does, byCents)
 		testenv.Must(t, err)
 		if strings.HasSuffix(name, "many") {
-			many, err := idemqueue.BatchHandler(op, name, keyOf, does)
+			many, err := idemqueue.BatchHandler(op, name, keyOf, does, byCents)
 			testenv.Must(t, err)
 			one = func(ctx context.Context, m message) idemqueue.Decision { return many(ctx, []message{m})[0] }
 		}
@@ -166,7 +168,7 @@ func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 
 func TestMessageWithoutAKeyOrWithAReusedKeyIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	c := consume(t, stores.Memory(t), idem.AtLeastOnce, idem.WithInputFingerprint("Cents"))
+	c := consume(t, stores.Memory(t), idem.AtLeastOnce)
 	c.wants(t, message{}, idemqueue.DeadLetter, 0)
 	c.wants(t, message{Header: "k", Cents: 5}, idemqueue.Ack, 1)
 	c.wants(t, message{Header: "k", Cents: 9}, idemqueue.DeadLetter, 1)
@@ -185,7 +187,7 @@ func TestFailurePolicyOfTheOperationHasPrecedence(t *testing.T) {
 	t.Parallel()
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, brokenIsStorable, idem.WithFailurePolicy(idem.PolicyHold))
 	runs := 0
-	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { runs++; return errBroken })
+	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { runs++; return errBroken }, byCents)
 	testenv.Must(t, err)
 	for range 2 {
 		handle(t.Context(), message{Header: "k"})
@@ -211,7 +213,7 @@ func TestProcessorReturnsTheStoredResultOfADuplicate(t *testing.T) {
 	handle, err := idemqueue.Processor(op, "charge", keyOf, func(_ context.Context, m message) ([]string, error) {
 		runs++
 		return []string{strings.Repeat("x", m.Cents)}, nil
-	})
+	}, byCents)
 	testenv.Must(t, err)
 	for range 2 {
 		if out, d := handle(t.Context(), message{Header: "small", Cents: 5}); d.Action != idemqueue.Ack || len(out) != 1 || out[0] != "xxxxx" || runs != 1 {
@@ -288,16 +290,17 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
 	fn := func(context.Context, message) error { return nil }
 	for says, err := range map[string]error{
-		": handler must not be nil":               testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
-		"idemqueue: handler must not be nil":      testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
-		"handler must not be nil":                 testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
-		"cannot store chan int":                   testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil })),
-		"the name is blank":                       testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn)),
-		"name is blank":                           testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn)),
+		": handler must not be nil":          testenv.ErrorOf(idemqueue.Handler[message](op, "charge", keyOf, nil)),
+		"idemqueue: handler must not be nil": testenv.ErrorOf(idemqueue.BatchHandler[message](op, "charge", keyOf, nil)),
+		"handler must not be nil":            testenv.ErrorOf(idemqueue.Processor[message, int](op, "charge", keyOf, nil)),
+		"cannot store chan int": testenv.ErrorOf(idemqueue.Processor(op, "charge", keyOf, func(context.Context, message) (chan int, error) { return make(chan int), nil },
+			byCents)),
+		"the name is blank":                       testenv.ErrorOf(idemqueue.Handler(op, "", keyOf, fn, byCents)),
+		"name is blank":                           testenv.ErrorOf(idemqueue.BatchHandler(op, "", keyOf, fn, byCents)),
 		"the operation is nil":                    testenv.ErrorOf(idemqueue.Handler(nil, "charge", keyOf, fn)),
-		"idemqueue: key function must not be nil": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", nil, fn)),
+		"idemqueue: key function must not be nil": testenv.ErrorOf(idemqueue.BatchHandler(op, "charge", nil, fn, byCents)),
 		"operation is nil":                        testenv.ErrorOf(idemqueue.BatchHandler(nil, "charge", keyOf, fn)),
-		"use KeyOf":                               testenv.ErrorOf(idemqueue.Handler(op, "charge", nil, fn)),
+		"use KeyOf":                               testenv.ErrorOf(idemqueue.Handler(op, "charge", nil, fn, byCents)),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)

@@ -33,7 +33,7 @@ func watch(t *testing.T, d driver.Driver, g idem.Guarantee, opts ...idem.WrapOpt
 	op := stores.Operation(t, "orders", d, g, idem.WithLogger(w.log.Logger()),
 		idem.WithObserver(idem.Observer{Notice: func(_ context.Context, n idem.Notice) { w.notices[n.Kind]++ }}))
 	var err error
-	w.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { w.runs++; return w.end() }, opts...)
+	w.handle, err = idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { w.runs++; return w.end() }, append(opts, byCents)...)
 	testenv.Must(t, err)
 	return w
 }

@@ -29,7 +29,7 @@ func TestResumedHandlerDoesNotRunAgainAfterItHasSucceeded(t *testing.T) {
 			testenv.Must(t, err)
 			return io.ErrUnexpectedEOF
 		}
-		handle, err := idemqueue.Handler(op, "ship", keyOf, ship, idem.Resumable())
+		handle, err := idemqueue.Handler(op, "ship", keyOf, ship, idem.Resumable(), byCents)
 		testenv.Must(t, err)
 		_ = handle(t.Context(), message{Header: "7"}) // fails after its first step
 

@@ -43,7 +43,7 @@ func TestStepLastsOnlyUntilTheQueueStopsRetrying(t *testing.T) {
 					})
 					testenv.Must(t, err)
 					return result
-				}, idemqueue.WithMaxFailures(2))
+				}, idemqueue.WithMaxFailures(2), idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			attempt := func(n int, result error) {
 				handle(delivery.WithMessage(t.Context(), delivery.Message{

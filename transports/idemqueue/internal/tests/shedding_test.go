@@ -46,7 +46,7 @@ func TestHandlerWhoseOwnCallIsRefusedBacksOff(t *testing.T) {
 				runs++
 				// With the handler's context, the call would be nested, and never refused.
 				return idem.Do(t.Context(), "entry", func(context.Context) error { return nil }, idem.On(ledger))
-			})
+			}, byCents)
 		testenv.Must(t, err)
 
 		overload.Jam(t, ledger)
@@ -61,7 +61,7 @@ func TestHandlerWhoseOwnCallIsRefusedBacksOff(t *testing.T) {
 func handleBacklog(t *testing.T, messages int64, deadline time.Duration) int64 {
 	t.Helper()
 	op := stores.Operation(t, "orders", overload.NewPool(t, 1, 50*time.Millisecond), idem.AtMostOnce, idem.WithLoadShedding(time.Second))
-	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { return nil })
+	handle, err := idemqueue.Handler(op, "charge", keyOf, func(context.Context, message) error { return nil }, byCents)
 	testenv.Must(t, err)
 
 	var workers sync.WaitGroup
@@ -130,7 +130,7 @@ func newBatchBacklog(t *testing.T) *batchBacklog {
 		defer b.mu.Unlock()
 		b.runs[m.Header]++
 		return ctx.Err()
-	})
+	}, byCents)
 	testenv.Must(t, err)
 	return b
 }

@@ -22,7 +22,7 @@ func TestDuplicateOfABatchNeedsOneDelivery(t *testing.T) {
 	for _, keys := range []int{1, 12, 60} {
 		synctest.Test(t, func(t *testing.T) {
 			op := stores.Operation(t, "payouts", stores.Memory(t), idem.AtLeastOnce)
-			middleware, err := idemwatermill.Middleware(op, idemwatermill.UUID)
+			middleware, err := idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithInputFingerprint("Payload"))
 			testenv.Must(t, err)
 
 			payouts := 0

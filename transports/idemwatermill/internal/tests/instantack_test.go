@@ -53,7 +53,8 @@ func deliverBehindInstantAck(t *testing.T, handle message.NoPublishHandlerFunc, 
 func middlewareOn(t *testing.T, store driver.Driver, g idem.Guarantee) (message.HandlerMiddleware, *testenv.Log) {
 	t.Helper()
 	log := new(testenv.Log)
-	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", store, g, idem.WithLogger(log.Logger())), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", store, g, idem.WithLogger(log.Logger())), idemwatermill.UUID,
+		idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	return once, log
 }
@@ -149,7 +150,7 @@ func TestKeyFunctionsOutageBehindInstantAckMakesADeadLetter(t *testing.T) {
 	t.Parallel()
 	lookUp := func(*message.Message) (string, error) { return "", idem.Transient(errors.New("the registry is down")) }
 	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce, idem.WithLogger(new(testenv.Log).Logger()))
-	once, err := idemwatermill.Middleware(op, lookUp)
+	once, err := idemwatermill.Middleware(op, lookUp, idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 
 	err = deliverBehindInstantAck(t, func(*message.Message) error { return nil }, once)

@@ -71,7 +71,7 @@ type handler struct {
 
 func protect(t *testing.T, op *idem.Operation, opts ...idem.WrapOption) *handler {
 	t.Helper()
-	once, err := idemwatermill.Middleware(op, idemwatermill.Metadata("key"), opts...)
+	once, err := idemwatermill.Middleware(op, idemwatermill.Metadata("key"), append(opts, idem.WithInputFingerprint("Payload"))...)
 	testenv.Must(t, err)
 	h := &handler{end: func(*message.Message) ([]*message.Message, error) { return nil, nil }}
 	handle := once(func(m *message.Message) ([]*message.Message, error) { h.runs++; return h.end(m) })
@@ -200,7 +200,8 @@ func TestHandlerGetsItsTransactionFromTheMessage(t *testing.T) {
 
 func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID,
+		idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	for _, name := range []string{"charge", "ship"} {
 		runs := 0
@@ -218,7 +219,8 @@ func TestTwoHandlersOfOneTopicDoNotShareKeys(t *testing.T) {
 
 func TestMessageWithoutARouterIsRefused(t *testing.T) {
 	t.Parallel()
-	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID,
+		idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	handle := once(func(*message.Message) ([]*message.Message, error) { t.Error("the handler ran"); return nil, nil })
 	if _, err := handle(orderMessage("k")); !errors.Is(err, idem.ErrInvalidKey) || !strings.Contains(err.Error(), "add it to a message.Router") {
@@ -232,7 +234,8 @@ func TestInvalidArgumentsAreRefused(t *testing.T) {
 	for says, err := range map[string]error{
 		"key function must not be nil": testenv.ErrorOf(idemwatermill.Middleware(op, nil)),
 		"the operation is nil":         testenv.ErrorOf(idemwatermill.Middleware(nil, idemwatermill.UUID)),
-		"did you mean":                 testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5))),
+		"did you mean": testenv.ErrorOf(idemwatermill.Middleware(op, idemwatermill.UUID, idem.WithWait(5),
+			idem.WithInputFingerprint("Payload"))),
 	} {
 		if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v does not say %q", err, says)
@@ -263,7 +266,8 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 	dedup := &middleware.Deduplicator{
 		KeyFactory: func(m *message.Message) (string, error) { return m.UUID, nil }, Repository: keys, Timeout: time.Minute,
 	}
-	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID)
+	once, err := idemwatermill.Middleware(stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce), idemwatermill.UUID,
+		idem.WithInputFingerprint("Payload"))
 	testenv.Must(t, err)
 	with := consume(router, bus, "idem", once)
 	beside := consume(router, bus, "deduplicator", dedup.Middleware)

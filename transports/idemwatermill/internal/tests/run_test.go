@@ -25,7 +25,8 @@ func TestOwnAcknowledgementsWorkAsWithoutTheMiddleware(t *testing.T) {
 		router, err := message.NewRouter(message.RouterConfig{}, watermill.NopLogger{})
 		testenv.Must(t, err)
 		if g != 0 {
-			once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+			once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID,
+				idem.WithInputFingerprint("Payload"))
 			testenv.Must(t, err)
 			router.AddMiddleware(once)
 		}
@@ -82,7 +83,8 @@ func TestMessagesKeepTheValuesOfTheHandlerAndLoseTheRun(t *testing.T) {
 	type traceKey struct{}
 	type spanKey struct{}
 	for _, g := range allstores.Guarantees(testenv.SQLite) {
-		once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID)
+		once, err := idemwatermill.Middleware(stores.Operation(t, "orders", allstores.Open(t, testenv.SQLite), g), idemwatermill.UUID,
+			idem.WithInputFingerprint("Payload"))
 		testenv.Must(t, err)
 		receipt := message.NewMessage("receipt", nil)
 		handle := once(func(m *message.Message) ([]*message.Message, error) {
