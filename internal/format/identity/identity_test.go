@@ -147,7 +147,7 @@ func current(secret []byte, request any, fields ...string) ([]byte, error) {
 	return found.Current, err
 }
 
-func TestRecordPredatesTheSecretOnlyIfJustTheRequestHasOne(t *testing.T) {
+func TestRecordHasAnotherSecretOnlyIfTheRequestHasOne(t *testing.T) {
 	t.Parallel()
 	unkeyed, keyed := identity.FingerprintBytes(nil, []byte("a")), identity.FingerprintBytes([]byte("a secret"), []byte("a"))
 	for name, row := range map[string]struct {
@@ -156,13 +156,15 @@ func TestRecordPredatesTheSecretOnlyIfJustTheRequestHasOne(t *testing.T) {
 	}{
 		"a new secret":               {unkeyed, keyed, true},
 		"a new secret, new form":     {identity.InNewForm(unkeyed), keyed, true},
+		"a rotation":                 {identity.FingerprintBytes([]byte("the old one"), []byte("a")), keyed, true},
+		"a removed secret":           {keyed, unkeyed, false},
 		"no secret":                  {unkeyed, unkeyed, false},
 		"a secret from the start":    {keyed, keyed, false},
 		"no fingerprint in the call": {unkeyed, nil, false},
 		"none in the record":         {nil, keyed, false},
 		"another version":            {append([]byte{2}, unkeyed[1:]...), keyed, false},
 	} {
-		if got := identity.PredatesSecret(row.stored, row.current); got != row.want {
+		if got := identity.HasOtherSecret(row.stored, row.current); got != row.want {
 			t.Errorf("%s: got %t, want %t", name, got, row.want)
 		}
 	}

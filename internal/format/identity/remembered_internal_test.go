@@ -6,9 +6,9 @@ import (
 
 func TestHasherRemembersALimitedNumberOfHashes(t *testing.T) {
 	t.Parallel()
-	h := newHasherTaking(0)
+	h := newHasherTaking(0, 2)
 	for n := range 2*maxRememberedHashes + 1 {
-		h.hash(login(n), make([]byte, saltSize))
+		h.signUp(t.Context(), n)
 	}
 	if n := len(h.remembered); n > maxRememberedHashes {
 		t.Errorf("got %d hashes, want at most %d", n, maxRememberedHashes)
