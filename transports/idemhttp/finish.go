@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -51,6 +52,8 @@ func (x *handlerRun) finishAfterResponse(previous *handlerRun) (Response, error)
 		return Response{}, x.releaseUnroutedKey()
 	case !x.shouldStoreResponse() || x.reportedErrPreventsStoring():
 		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.handlerErr, x.reportedErr, error(notFinalError(x.rec.status))))
+	case x.rec.status >= http.StatusBadRequest && core.HasPendingCall(x):
+		return Response{}, handler.NotStored(x, x.op, idem.ErrPending)
 	case previous != nil && x.rerunSeemsToSkipHandler(previous):
 		return Response{}, errCannotRerunHandler
 	case x.key == "":
@@ -117,6 +120,17 @@ func (e notFinalError) Error() string {
 // ErrorType returns the status, which OpenTelemetry's conventions use as the error.type of an HTTP
 // response.
 func (e notFinalError) ErrorType() string { return strconv.Itoa(int(e)) }
+
+// inconclusiveError explains why a key's outcome is unknown although its handler responded. Its value
+// is the status.
+type inconclusiveError int
+
+func (e inconclusiveError) Error() string {
+	return fmt.Sprintf("idemhttp: the handler responded with status %d, which does not say whether it took effect", int(e))
+}
+
+// ErrorType is like [notFinalError.ErrorType].
+func (e inconclusiveError) ErrorType() string { return strconv.Itoa(int(e)) }
 
 // shouldStoreResponse reports whether duplicates should receive this response, judging by both the
 // handler's error and the status.

@@ -117,6 +117,46 @@ var answerRules = map[string]rule{
 			}
 		}
 	},
+	"only a deadline is listed as unknown, and only under AtMostOnce": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		op := operation(t, d, g)
+		s := p.serve(t, op)
+		for _, code := range []codes.Code{codes.DeadlineExceeded, codes.Internal} {
+			s.handle = func(context.Context, *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+				return nil, status.Error(code, "failed")
+			}
+			s.call(code.String(), "500")
+		}
+		var got, want string
+		for u, err := range op.Unknown(t.Context()) {
+			testenv.Must(t, err)
+			got += u.Key
+		}
+		if g == idem.AtMostOnce {
+			want = codes.DeadlineExceeded.String()
+		}
+		if got != want {
+			t.Errorf("got the unknown outcomes %q, want %q", got, want)
+		}
+	},
+	"an error for a pending payment is not replayed": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
+		t.Helper()
+		if g == idem.ExactlyOnce { // UntilDone is refused inside a transaction
+			return
+		}
+		charge, err := idem.Wrap(operation(t, stores.Memory(t), idem.AtLeastOnce), "charge", idem.KeyOf(func(order string) string { return order }),
+			func(context.Context, string) (string, error) { return "", context.DeadlineExceeded },
+			idem.UntilDone(), idem.WithInputFingerprint(), idem.WithUniqueKeys())
+		testenv.Must(t, err)
+		s := p.serve(t, operation(t, d, g))
+		s.handle = func(ctx context.Context, _ *pb.SimpleRequest) (*pb.SimpleResponse, error) {
+			_, err := charge(ctx, "order-7")
+			return nil, status.Error(codes.FailedPrecondition, err.Error())
+		}
+		if first, again := s.call("k", "500"), s.call("k", "500"); first.status.Code() != codes.FailedPrecondition || again.replayed {
+			t.Errorf("got first %+v\nthen %+v\nwant the handler's error, and no replay", first, again)
+		}
+	},
 	"an error without a status gets the code of gRPC": func(t *testing.T, d driver.Driver, g idem.Guarantee, p protocol) {
 		t.Helper()
 		s := p.serve(t, operation(t, d, g))
