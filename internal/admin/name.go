@@ -24,10 +24,11 @@ func KeyOf(n Name) driver.Key {
 	if len(n.Scopes) > 0 || !isShortened(scope) {
 		scope = identity.JoinScope(scope, n.Scopes...)
 	}
-	return driver.Key{Scope: scope, ID: storedID(n.Key)}
+	return driver.Key{Scope: scope, ID: StoredID(n.Key)}
 }
 
-func storedID(key string) string {
+// StoredID returns the ID under which a key is stored, which is shortened if the key is long.
+func StoredID(key string) string {
 	if isShortened(key) {
 		return key
 	}

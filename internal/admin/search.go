@@ -51,7 +51,7 @@ func resembles(id, typed string) bool {
 	if typed == "" || !strings.Contains(id, typed[:min(len(typed), minKeptOfPart)]) {
 		return false
 	}
-	if strings.TrimSpace(id) == storedID(typed) || id == storedID(typed+",") {
+	if strings.TrimSpace(id) == StoredID(typed) || id == StoredID(typed+",") {
 		return true
 	}
 	if isShortened(id) {

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"encoding/csv"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/cmd/idem/internal/textfile"
+)
+
+// keysFile is a list of keys that an operator checked, with one on each line.
+type keysFile struct {
+	lines   []keyLine // the lines that aren't blank
+	savedAt time.Time
+}
+
+type keyLine struct {
+	number int
+	text   string
+}
+
+func readKeysFile(path string) (keysFile, error) {
+	contents, err := readLimitedFile(path)
+	if err != nil {
+		return keysFile{}, err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return keysFile{}, err
+	}
+
+	file := keysFile{savedAt: info.ModTime()}
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(contents)))
+	for i, line := range strings.Split(text, "\n") {
+		if strings.TrimSpace(line) != "" {
+			file.lines = append(file.lines, keyLine{number: i + 1, text: line})
+		}
+	}
+	if len(file.lines) == 0 {
+		return keysFile{}, fmt.Errorf("%s has no keys; write one on each line", path)
+	}
+	return file, nil
+}
+
+// readings returns the keys that the line may stand for. A key can contain spaces and quotes, but an
+// editor may also have added the former, and a spreadsheet quotes any cell with a comma.
+func (l keyLine) readings() []string {
+	trimmed := strings.TrimSpace(l.text)
+	keys := []string{l.text, trimmed}
+	if cells, err := csv.NewReader(strings.NewReader(trimmed)).Read(); err == nil && len(cells) == 1 {
+		keys = append(keys, cells[0])
+	}
+	return keys
+}
