@@ -218,9 +218,6 @@ func TestGatewayCountsARequestThatCrashedAndWasNeverRetried(t *testing.T) {
 	t.Parallel()
 	service := upstream(t)
 	p := start(t, "--upstream", service, "--guarantee", "at-most-once")
-	if a, err := get(t, p.admin+"/metrics"); err != nil || strings.Contains(a.body, "idem_unknown") {
-		t.Errorf("got %+v, %v, want no count by default", a, err)
-	}
 	gone := make(chan error, 1)
 	go func() { gone <- testenv.ErrorOf(p.try(t.Context(), "/slow", "pay-42", "500")) }()
 	awaitArrival(t, service, "/slow")
@@ -230,14 +227,26 @@ func TestGatewayCountsARequestThatCrashedAndWasNeverRetried(t *testing.T) {
 	}
 	p.endLeases()
 
+	const gauge = `idem_unknown_outcomes{idem_operation="gateway"} %d`
+	p.restart()
+	p.awaitMetric(fmt.Sprintf(gauge, 1))
+	p.kill()
+
 	config := filepath.Join(t.TempDir(), "idem.yaml")
 	testenv.Must(t, os.WriteFile(config, []byte("countUnknown: 1s\n"), 0o600))
 	p.args = append(p.args, "--config", config)
 	p.restart()
-	const gauge = `idem_unknown_outcomes{idem_operation="gateway"} %d`
 	p.awaitMetric(fmt.Sprintf(gauge, 1))
 	wantChange(t, p.store(), exitDone, "Recorded as not run", "resolve", "pay-42", "--not-run")
 	p.awaitMetric(fmt.Sprintf(gauge, 0))
+}
+
+func TestAtLeastOnceGatewayDoesNotScanItsStore(t *testing.T) {
+	t.Parallel()
+	p := start(t, "--upstream", "http://"+testenv.Nobody)
+	if a, err := get(t, p.admin+"/metrics"); err != nil || strings.Contains(a.body, "idem_unknown") {
+		t.Errorf("got %+v, %v, want no count by default", a, err)
+	}
 }
 
 func TestGatewayRefusesToCountTooOften(t *testing.T) {

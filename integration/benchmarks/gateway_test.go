@@ -104,7 +104,7 @@ func startProxies(b *testing.B, service, store string) (gateway, bare string) {
 	}
 	gateway = testenv.Address(b)
 	serve := exec.CommandContext(b.Context(), program, "serve", "--upstream", service, "--listen", gateway,
-		"--admin", "127.0.0.1:0", "--principal", "none", "--key-host", "shop", "--store", store)
+		"--admin", "127.0.0.1:0", "--guarantee", "at-least-once", "--principal", "none", "--key-host", "shop", "--store", store)
 	testenv.Must(b, serve.Start())
 	b.Cleanup(func() { _ = serve.Wait() })
 

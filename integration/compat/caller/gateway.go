@@ -15,6 +15,7 @@ import (
 
 const gatewayConfig = `
 policy:
+  guarantee: at-least-once
   principal: Customer
 routes:
   - match: POST /users/{user}/charges

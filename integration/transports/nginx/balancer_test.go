@@ -91,9 +91,13 @@ func TestGuaranteeDecidesAboutARequestWhoseServiceDies(t *testing.T) {
 	})
 }
 
-func TestFailureThatTheServiceAnswersIsReplayedUnderAtMostOnce(t *testing.T) {
+func TestFailureThatTheServiceAnswersNeverRunsAgainUnderAtMostOnce(t *testing.T) {
 	t.Parallel()
-	for _, status := range []int{http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout} {
+	for status, wantRetry := range map[int]answer{
+		http.StatusBadGateway:         unknown,
+		http.StatusServiceUnavailable: {status: http.StatusServiceUnavailable, replayed: true, body: "booking 1"},
+		http.StatusGatewayTimeout:     unknown,
+	} {
 		instance := booking(t, func(w http.ResponseWriter, number int32) {
 			w.Header().Set("Idempotency-Unreached", "true") // it passes on what another balancer has answered
 			w.WriteHeader(status)
@@ -101,6 +105,6 @@ func TestFailureThatTheServiceAnswersIsReplayedUnderAtMostOnce(t *testing.T) {
 		})
 		g := gateway(t, balancer(t, instance, instance), "policy: {principal: none, guarantee: at-most-once}")
 		wantAnswer(t, pay(t, g), answer{status: status, body: "booking 1"})
-		wantAnswer(t, pay(t, g), answer{status: status, replayed: true, body: "booking 1"})
+		wantAnswer(t, pay(t, g), wantRetry)
 	}
 }

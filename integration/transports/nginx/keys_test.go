@@ -19,7 +19,7 @@ func TestKeyInTheBodyCountsOnlyIfTheHeaderIsIgnored(t *testing.T) {
 		"first":   {status: http.StatusOK, body: "booking 2"},
 		"ignored": {status: http.StatusOK, replayed: true, body: "booking 1"},
 	} {
-		policy := `policy: {principal: X-Tenant, keyFrom: "json:order", keyHeader: ` + keyHeader + `}`
+		policy := `policy: {guarantee: at-least-once, principal: X-Tenant, keyFrom: "json:order", keyHeader: ` + keyHeader + `}`
 		address := loginWith(t, fromExample(t, ofLogin), gateway(t, booking(t, confirm), policy))
 		wantAnswer(t, payWith(t, address, withKey("random-1"), `{"order":"7"}`), answer{status: http.StatusOK, body: "booking 1"})
 		wantAnswer(t, payWith(t, address, withKey("random-2"), `{"order":"7"}`), want)

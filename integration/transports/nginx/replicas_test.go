@@ -11,8 +11,8 @@ func TestReplicasPayOnceThroughNginxAndAtTheirOwnAddresses(t *testing.T) {
 	t.Parallel()
 	upstream := booking(t, confirm)
 	store := "sqlite:" + filepath.Join(t.TempDir(), "records.db")
-	first := gateway(t, upstream, "policy: {principal: X-Tenant}", "--store", store)
-	second := gateway(t, upstream, "policy: {principal: X-Tenant}", "--store", store)
+	first := gateway(t, upstream, "policy: {guarantee: at-least-once, principal: X-Tenant}", "--store", store)
+	second := gateway(t, upstream, "policy: {guarantee: at-least-once, principal: X-Tenant}", "--store", store)
 	const oneGateway = "server 127.0.0.1:8080;"
 	front := loginWith(t, strings.Replace(fromExample(t, ofLogin), oneGateway, oneGateway+" server "+second+";", 1), first)
 

@@ -2,6 +2,7 @@ package gateway_test
 
 import (
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -46,5 +47,21 @@ func TestFileIsRefusedWithAdviceIfItHasARemovedSettingOrAmbiguousBytes(t *testin
 	} {
 		_, err := gateway.Parse([]byte(file))
 		testenv.WantMessage(t, err, want)
+	}
+}
+
+func TestEveryProtectedRouteMustStateItsGuarantee(t *testing.T) {
+	t.Parallel()
+	for routes, isRefused := range map[string]bool{
+		"[]": true,
+		"[{match: POST /a, guarantee: at-most-once}, {match: POST /b}]":         true,
+		"[{match: POST /a, guarantee: at-most-once}, {match: /, key: ignored}]": false,
+	} {
+		c, err := gateway.Parse([]byte("upstream: http://127.0.0.1:1\npolicy: {principal: none, keyHost: shop}\nroutes: " + routes))
+		testenv.Must(t, err)
+		_, err = gateway.New(c.WithDefaults(), stores.Memory(t), slog.New(slog.DiscardHandler))
+		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "set guarantee") {
+			t.Errorf("%s: got %v, want a refusal: %t", routes, err, isRefused)
+		}
 	}
 }

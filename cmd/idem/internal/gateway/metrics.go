@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"cmp"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,6 +11,7 @@ import (
 	exporter "go.opentelemetry.io/otel/exporters/prometheus"
 	"go.opentelemetry.io/otel/sdk/metric"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/idemotel"
 )
 
@@ -25,8 +28,12 @@ func newMetrics() (*idemotel.Telemetry, http.Handler, error) {
 }
 
 // countUnknown periodically counts the store's unknown outcomes for /metrics, until stop is called.
-// It does nothing if interval is 0 or no route is protected.
+// If interval is 0, it does so only for at-most-once routes, where nothing else would reveal a request
+// that a crash cut off.
 func (g *Gateway) countUnknown(interval time.Duration) (stop func(), err error) {
+	if slices.ContainsFunc(g.ops, func(op routeOperation) bool { return op.Guarantee() == idem.AtMostOnce }) {
+		interval = cmp.Or(interval, DefaultCountUnknown)
+	}
 	if interval == 0 || len(g.ops) == 0 {
 		return func() {}, nil
 	}
