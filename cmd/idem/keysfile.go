@@ -34,7 +34,8 @@ func readKeysFile(path string) (keysFile, error) {
 	file := keysFile{savedAt: info.ModTime()}
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(textfile.Decode(contents)))
 	for i, line := range strings.Split(text, "\n") {
-		if strings.TrimSpace(line) != "" {
+		// A spreadsheet with one column saves an empty row as two quotes.
+		if trimmed := strings.TrimSpace(line); trimmed != "" && trimmed != `""` {
 			file.lines = append(file.lines, keyLine{number: i + 1, text: line})
 		}
 	}

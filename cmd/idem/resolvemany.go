@@ -133,7 +133,8 @@ func (l keyLine) selectFrom(unknownByID map[string][]*admin.Record) (*admin.Reco
 	}
 	switch len(matches) {
 	case 0:
-		return nil, fmt.Errorf("%w because no unknown outcome has this key; check it with idem show", admin.ErrNotUnknown)
+		return nil, fmt.Errorf("%w because no unknown outcome has this key; check it with idem show, and write only a key on each line, "+
+			"without a header or other columns", admin.ErrNotUnknown)
 	case 1:
 		return slices.Collect(maps.Keys(matches))[0], nil
 	}

@@ -56,7 +56,7 @@ func TestFileOfKeysIsReadAsEditorsAndSpreadsheetsSaveIt(t *testing.T) {
 	const plain = "pay-1\n3:ann,1:7,\n"
 	fromPowerShell, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plain)
 	testenv.Must(t, err)
-	for _, text := range []string{plain, fromPowerShell, "\ufeffpay-1\r\n\"3:ann,1:7,\"\r\n", "\r pay-1\t\r\r3:ann,1:7,\rpay-1"} {
+	for _, text := range []string{plain, fromPowerShell, "\ufeffpay-1\r\n\"\"\r\n\"3:ann,1:7,\"\r\n", "\r pay-1\t\r\r3:ann,1:7,\rpay-1"} {
 		o := newOutage(t, "pay-1", "pay-2", "3:ann,1:7,")
 		wantChange(t, o.address, exitDone, "Changed 2 of 2 keys", "resolve", "--keys-file", fileWith(t, text), "--not-run")
 		o.wantUnknown(t, "pay-2")
