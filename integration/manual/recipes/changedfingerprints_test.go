@@ -26,7 +26,7 @@ func TestCompatibleFingerprintAcceptsEveryRetry(t *testing.T) {
 	wholeCart := idem.WithFingerprint(teaCart)
 	wasTheWholeCart := idem.WithFormerFingerprint(func() idem.ExecuteOption { return wholeCart })
 	firstSecret := idem.WithFingerprintKey([]byte("the first of two secrets"))
-	secondSecret := idem.WithFingerprintKey([]byte("the second of two secrets"))
+	secondSecret := idem.WithFingerprintKey([]byte("the second of two secrets"), []byte("the first of two secrets"))
 
 	expectNoHarm(t, map[string]deployment{
 		"a first fingerprint":   {executing(), executing(wholeCart)},

@@ -31,11 +31,11 @@ func serveInstance(address string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("listening")
+	fmt.Fprintln(os.Stdout, "listening")
 	return http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		key := r.Header.Get("Idempotency-Key")
-		fmt.Println(key)
+		fmt.Fprintln(os.Stdout, key)
 		if strings.HasPrefix(key, "hang") {
 			<-r.Context().Done()
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -127,15 +128,15 @@ var answerRules = map[string]rule{
 			}
 			s.call(code.String(), "500")
 		}
-		var got, want string
+		var got, want []string
 		for u, err := range op.Unknown(t.Context()) {
 			testenv.Must(t, err)
-			got += u.Key
+			got = append(got, u.Key)
 		}
 		if g == idem.AtMostOnce {
-			want = codes.DeadlineExceeded.String()
+			want = []string{codes.DeadlineExceeded.String()}
 		}
-		if got != want {
+		if !slices.Equal(got, want) {
 			t.Errorf("got the unknown outcomes %q, want %q", got, want)
 		}
 	},

@@ -54,8 +54,8 @@ func (s *spellings) handlerFor(r *http.Request, sent *servedRoute) (http.Handler
 	}
 	bare := strings.ToLower(path.Clean("/" + r.URL.EscapedPath()))
 	for _, spelling := range []string{bare, bare + "/"} {
-		u, err := url.Parse(spelling)
-		if err != nil {
+		u, _ := url.Parse(spelling)
+		if u == nil {
 			break
 		}
 		respelled := &http.Request{Method: strings.ToUpper(r.Method), Host: strings.ToLower(r.Host), URL: u}
