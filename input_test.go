@@ -42,7 +42,7 @@ func TestJobWhoseInputCannotBeStoredIsRefused(t *testing.T) {
 		enqueue, err := idem.Later(op, "transfer", transferID, func(context.Context, transfer) error {
 			t.Errorf("%s: the job ran", advice)
 			return nil
-		})
+		}, idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		wantAdvice(t, enqueue(t.Context(), in), idem.ErrConfig, advice)
 		testenv.Must(t, op.Drain(t.Context()))
@@ -119,7 +119,7 @@ func TestUncheckedInputRunsWithWhatItsCopyKeeps(t *testing.T) {
 	enqueue, err := idem.Later(op, "transfer", transferID, func(_ context.Context, in transfer) error {
 		got = in
 		return nil
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	testenv.Must(t, errors.Join(enqueue(t.Context(), transfer{ID: "t-1", cents: 4000}), op.Drain(t.Context())))
 	if want := (transfer{ID: "t-1"}); got != want {

@@ -14,7 +14,7 @@ import (
 func enqueueOnce[In any](t *testing.T, in In) error {
 	t.Helper()
 	op := memoryOperation(t, idem.AtLeastOnce)
-	enqueue, err := idem.Later(op, "send", idem.KeyOf(func(In) string { return "order-7" }), func(context.Context, In) error { return nil })
+	enqueue, err := idem.Later(op, "send", idem.KeyOf(func(In) string { return "order-7" }), func(context.Context, In) error { return nil }, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	defer func() { testenv.Must(t, op.Drain(t.Context())) }()
 	return enqueue(t.Context(), in)

@@ -55,7 +55,7 @@ func unsent(t *testing.T) (d driver.Driver, resume func() int64) {
 			return idem.Permanent(errors.New("<b>refused</b>"))
 		}
 		return errors.New("<b>down</b>")
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	for _, id := range []string{"first", "second", "dead"} {
 		testenv.Must(t, errors.Join(publish(t.Context(), [2]string{id, "<i>kettle</i>"}), op.Drain(t.Context())))

@@ -77,7 +77,7 @@ func inJobWithKey[In any](name, key string, in In, b body, opts ...idem.WrapOpti
 		fn := b(p)
 		jobs := quietOperation(p, "jobs", idem.AtLeastOnce, idem.WithTypeName[billWithoutFee](billName))
 		p.Resume(jobs)
-		enqueue, err := idem.Later(jobs, name, fixedKey[In](key), func(ctx context.Context, _ In) error { return testenv.ErrorOf(fn(ctx)) }, opts...)
+		enqueue, err := idem.Later(jobs, name, fixedKey[In](key), func(ctx context.Context, _ In) error { return testenv.ErrorOf(fn(ctx)) }, append(opts, idem.WithoutFingerprint())...)
 		p.Must(err)
 		return func(ctx context.Context) (string, error) { return "enqueued", enqueue(ctx, in) }
 	}

@@ -77,7 +77,7 @@ func unsent(t *testing.T) (address string, resume func() []string) {
 			sent = append(sent, p.ID)
 		}
 		return failure
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, errors.Join(err, publish(t.Context(), paid{"waiting", "blue kettle"}), op.Drain(t.Context())))
 	failure = idem.Permanent(failure)
 	testenv.Must(t, errors.Join(publish(t.Context(), paid{"dead", "blue kettle"}), op.Drain(t.Context())))

@@ -65,7 +65,7 @@ func releaseBeforeTheMove(t *testing.T, s *shop, store driver.Driver, hasJob boo
 	t.Helper()
 	s.payments = stores.Operation(t, "payments", store, idem.AtLeastOnce,
 		idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour), idem.ReplayableSentinel("declined", ErrDeclined))
-	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), s.finishAsBefore, earlierJobOptions...))
+	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), s.finishAsBefore, append(earlierJobOptions, idem.WithoutFingerprint())...))
 	if !hasJob {
 		return release{s, s.chargeAsBefore}
 	}
@@ -105,7 +105,7 @@ func markerInTheJob(s *shop) (payFunc, func(context.Context, Order) (bool, error
 		}
 		return s.finishAsBefore(ctx, plainOrder{order.ID, order.Customer, order.Cents})
 	}
-	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), finish, earlierJobOptions...))
+	finishLater := must(idem.Later(s.payments, "finish", idem.KeyOf(func(o Order) string { return o.ID }), finish, append(earlierJobOptions, idem.WithoutFingerprint())...))
 
 	usesNewRecipe := func(ctx context.Context, order Order) (bool, error) {
 		err := finishLater(ctx, Order{ID: order.ID, Moved: true})
@@ -245,7 +245,7 @@ func TestReleaseBeforeTheMoveNeverRunsAnUnfinishedMarker(t *testing.T) {
 		}
 		crashing := stores.Operation(m.t, "payments", m.after.payments.Driver(), idem.AtLeastOnce, idem.WithRetention(idem.RetainForever))
 		mark := must(idem.Later(crashing, "finish", idem.KeyOf(func(o Order) string { return o.ID }),
-			func(context.Context, Order) error { return errNoReply }, earlierJobOptions...))
+			func(context.Context, Order) error { return errNoReply }, append(earlierJobOptions, idem.WithoutFingerprint())...))
 		testenv.Must(m.t, mark(m.t.Context(), Order{ID: "order-7", Customer: "a scope that would be valid", Moved: true}))
 
 		m.resume(m.before)

@@ -73,7 +73,8 @@ func newWebhooks(s *shop, store driver.Driver, finishRefund finishRefundFunc) (*
 
 	w := &webhooks{shop: s, finishRefund: finishRefund, inbox: inbox}
 	s.beforeSend = w.remember
-	w.accept, err = idem.Later(inbox, "apply", idem.KeyOf(providerEvent.key), w.apply, idem.WithUniqueKeys())
+	w.accept, err = idem.Later(inbox, "apply", idem.KeyOf(providerEvent.key), w.apply,
+		idem.WithUniqueKeys(), idem.WithoutFingerprint()) // events with different IDs can report one result
 	return w, err
 }
 

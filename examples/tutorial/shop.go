@@ -51,7 +51,7 @@ func newShop(store driver.Driver, publish publisher) (*shop, error) {
 		return publish(ctx, attempt.StepKey("event"), p)
 	}
 	// The keys are unique, because no two customers have a payment with the same ID.
-	announce, err := idem.Later(events, "announce", paymentID, send, idem.WithUniqueKeys())
+	announce, err := idem.Later(events, "announce", paymentID, send, idem.WithInputFingerprint(), idem.WithUniqueKeys())
 	if err != nil {
 		return nil, err
 	}

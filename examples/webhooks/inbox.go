@@ -38,7 +38,8 @@ func newInbox(
 	in.jobs = must(idem.New("inbox", store, idem.AtLeastOnce,
 		idem.WithRetention(31*24*time.Hour))) // longer than any outage, and than a dead letter waits
 	key := idem.KeyOf(func(j job) string { return j.Key })
-	in.enqueue = must(idem.Later(in.jobs, "process", key, in.process, idem.WithUniqueKeys()))
+	in.enqueue = must(idem.Later(in.jobs, "process", key, in.process,
+		idem.WithUniqueKeys(), idem.WithoutFingerprint())) // each delivery enqueues only one job
 	return in
 }
 

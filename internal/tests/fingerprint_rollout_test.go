@@ -81,7 +81,7 @@ func TestJobIsStoredAfterACanceledEnqueueWithAFormerFingerprint(t *testing.T) {
 				paid := 0
 				enqueue := func(ctx context.Context, store driver.Driver, version []idem.WrapOption, amount int) error {
 					op := operationOn(t, store, idem.AtLeastOnce)
-					pay, err := idem.Later(op, "pay", receiptKey, func(_ context.Context, r receipt) error { paid += r.Amount; return nil }, version...)
+					pay, err := idem.Later(op, "pay", receiptKey, func(_ context.Context, r receipt) error { paid += r.Amount; return nil }, append(version, idem.WithoutFingerprint())...)
 					testenv.Must(t, err)
 					err = pay(ctx, receipt{ID: "r-1", Amount: amount})
 					testenv.Must(t, op.Drain(t.Context()))

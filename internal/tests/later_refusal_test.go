@@ -90,7 +90,7 @@ func TestJobDoesNotRunWithAnInputThatItCannotRead(t *testing.T) {
 	payOut, err := idem.Later(op, "payout", idem.KeyOf(func(*writeOnly) string { return "k" }), func(_ context.Context, in *writeOnly) error {
 		t.Errorf("the job ran with the input %+v, want no run", in)
 		return nil
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	testenv.Must(t, errors.Join(payOut(t.Context(), &writeOnly{Cents: 500}), op.Drain(t.Context())))
 	if len(*texts) != 1 {
@@ -103,7 +103,7 @@ func TestUnreadableJobIsReportedWithItsWholeKey(t *testing.T) {
 	observer, keys := keysNotResumed()
 	op := memoryOperation(t, idem.AtLeastOnce, observer, idem.WithUncheckedType[writeOnly]())
 	keyOf := idem.KeyOf(func(in *writeOnly) string { return strings.Repeat("k", in.Cents) })
-	payOut, err := idem.Later(op, "payout", keyOf, func(context.Context, *writeOnly) error { return nil })
+	payOut, err := idem.Later(op, "payout", keyOf, func(context.Context, *writeOnly) error { return nil }, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	testenv.Must(t, errors.Join(payOut(t.Context(), &writeOnly{Cents: 500}), op.Drain(t.Context())))
 	if want := []string{strings.Repeat("k", 500)}; !slices.Equal(*keys, want) {
@@ -118,7 +118,7 @@ func TestUnreadableJobIsNotMistakenForOneWithAnUnsetID(t *testing.T) {
 		keyOf := func(in writeOnly) (string, error) {
 			return fmt.Sprintf("%032d", in.Cents) + strings.Repeat("k", in.Cents), nil
 		}
-		payOut, err := idem.Later(op, "payout", keyOf, func(context.Context, writeOnly) error { return nil })
+		payOut, err := idem.Later(op, "payout", keyOf, func(context.Context, writeOnly) error { return nil }, idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		testenv.Must(t, payOut(t.Context(), writeOnly{Cents: 500}))
 		time.Sleep(time.Hour)
@@ -141,7 +141,7 @@ func TestUnreadableJobIsReportedWithItsKeyAfterTheCallerReusesItsMemory(t *testi
 	observer, keys := keysNotResumed()
 	jobs := stores.Operation(t, "payouts", store, idem.AtLeastOnce, observer, idem.WithUncheckedType[writeOnlyOrder]())
 	payOut, err := idem.Later(jobs, "payout", func(o writeOnlyOrder) (string, error) { return o.ID, nil },
-		func(context.Context, writeOnlyOrder) error { return nil })
+		func(context.Context, writeOnlyOrder) error { return nil }, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 
 	key, lender := strings.Repeat("k", 500), new(buffers)
@@ -162,7 +162,7 @@ func TestJobWhoseInputLostAFieldIsReportedWithItsWholeKey(t *testing.T) {
 		func() {
 			type payout struct{ ID, Note string }
 			payOut, err := idem.Later(stores.Operation(t, "payouts", store, idem.AtLeastOnce), "payout",
-				idem.KeyOf(func(p payout) string { return p.ID }), func(context.Context, payout) error { return errBrokerDown })
+				idem.KeyOf(func(p payout) string { return p.ID }), func(context.Context, payout) error { return errBrokerDown }, idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			testenv.Must(t, payOut(t.Context(), payout{ID: key, Note: "urgent"}))
 		}()
@@ -171,7 +171,7 @@ func TestJobWhoseInputLostAFieldIsReportedWithItsWholeKey(t *testing.T) {
 		type payout struct{ ID string }
 		observer, keys := keysNotResumed()
 		op := stores.Operation(t, "payouts", store, idem.AtLeastOnce, observer)
-		_, err := idem.Later(op, "payout", idem.KeyOf(func(p payout) string { return p.ID }), func(context.Context, payout) error { return nil })
+		_, err := idem.Later(op, "payout", idem.KeyOf(func(p payout) string { return p.ID }), func(context.Context, payout) error { return nil }, idem.WithoutFingerprint())
 		testenv.Must(t, errors.Join(err, op.ResumeOnce(t.Context())))
 		if !slices.Equal(*keys, []string{key}) {
 			t.Errorf("got the keys %q, want %q", *keys, key)

@@ -26,7 +26,7 @@ var errBrokerDown = errors.New("the broker is down")
 func leaveWaiting[In any](t *testing.T, store driver.Driver, key func(In) string, ins ...In) {
 	t.Helper()
 	op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithTypeName[In]("event"))
-	publish, err := idem.Later(op, "publish", idem.KeyOf(key), func(context.Context, In) error { return errBrokerDown })
+	publish, err := idem.Later(op, "publish", idem.KeyOf(key), func(context.Context, In) error { return errBrokerDown }, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	for _, in := range ins {
 		testenv.Must(t, publish(t.Context(), in))
@@ -97,7 +97,7 @@ func TestWaitingCallRunsAfterAFieldWasRenamedWithAnAlias(t *testing.T) {
 
 	var got after
 	op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithTypeName[after]("event"))
-	_, err := idem.Later(op, "publish", idem.KeyOf(func(e after) string { return e.ID }), func(_ context.Context, e after) error { got = e; return nil })
+	_, err := idem.Later(op, "publish", idem.KeyOf(func(e after) string { return e.ID }), func(_ context.Context, e after) error { got = e; return nil }, idem.WithoutFingerprint())
 	testenv.Must(t, errors.Join(err, op.Resume(resume.OneRound(t.Context()))))
 	if want := (after{"7", "500"}); got != want {
 		t.Errorf("got the input %+v, want %+v", got, want)
@@ -143,7 +143,7 @@ func TestRefusalsOfLaterNameLater(t *testing.T) {
 	o := newOutbox(t, stores.Memory(t))
 	nothing := func(context.Context, string) error { return nil }
 	for _, err := range []error{
-		testenv.ErrorOf(idem.Later(o.op, "channel", func(chan int) (string, error) { return "k", nil }, func(context.Context, chan int) error { return nil })),
+		testenv.ErrorOf(idem.Later(o.op, "channel", func(chan int) (string, error) { return "k", nil }, func(context.Context, chan int) error { return nil }, idem.WithoutFingerprint())),
 		testenv.ErrorOf(idem.Later(o.op, "publish", idem.KeyOf(strings.Clone), nothing)),
 		testenv.ErrorOf(idem.Later(o.op, " ", idem.KeyOf(strings.Clone), nothing)),
 		o.publish(t.Context(), strings.Repeat("x", idem.MaxResumableInput)),
@@ -171,7 +171,7 @@ func TestCallOfLaterSurvivesALateRevocationOfAnEarlierTry(t *testing.T) {
 			publish, err := idem.Later(op, "publish", idem.KeyOf(func(e stamped) string { return e.ID }), func(context.Context, stamped) error {
 				runs.Add(1)
 				return errBrokerDown
-			})
+			}, idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			return op, publish
 		}
@@ -228,14 +228,14 @@ func TestProcessThatCannotReadCallsNeitherHidesThemNorIsDelayed(t *testing.T) {
 		var sentByOld, sentByNew atomic.Int64
 		var log testenv.Log
 		old := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithTypeName[short]("event"), idem.WithLogger(log.Logger()))
-		_, err := idem.Later(old, "publish", idem.KeyOf(func(e short) string { return e.ID }), func(context.Context, short) error { sentByOld.Add(1); return nil })
+		_, err := idem.Later(old, "publish", idem.KeyOf(func(e short) string { return e.ID }), func(context.Context, short) error { sentByOld.Add(1); return nil }, idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
 		defer stop()
 		testenv.Must(t, old.Resume(ctx))
 
 		op := stores.Operation(t, "events", store, idem.AtLeastOnce, idem.WithTypeName[long]("event"))
-		_, err = idem.Later(op, "publish", idem.KeyOf(func(e long) string { return e.ID }), func(context.Context, long) error { sentByNew.Add(1); return nil })
+		_, err = idem.Later(op, "publish", idem.KeyOf(func(e long) string { return e.ID }), func(context.Context, long) error { sentByNew.Add(1); return nil }, idem.WithoutFingerprint())
 		testenv.Must(t, errors.Join(err, op.ResumeOnce(t.Context())))
 		if lines := len(log.Lines("not resumed")); sentByOld.Load() != 1 || sentByNew.Load() != 400 || lines != 400 {
 			t.Errorf("the versions sent %d and %d calls, with %d warnings, want 1, 400 and 400", sentByOld.Load(), sentByNew.Load(), lines)
@@ -358,7 +358,7 @@ func TestJobThatIsQueuedInTheSecondHalfOfADrainStarts(t *testing.T) {
 			time.Sleep(takes)
 			sent.Add(1)
 			return nil
-		})
+		}, idem.WithoutFingerprint())
 		testenv.Must(t, errors.Join(err, publish(t.Context(), 8*time.Second)))
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -231,7 +231,7 @@ func TestLaterRefusesWhatItCannotStore(t *testing.T) {
 	wantError(t, o.publish(t.Context(), " "), idem.ErrInvalidKey)
 	wantError(t, o.publish(t.Context(), strings.Repeat("x", idem.MaxResumableInput)), idem.ErrConfig)
 
-	_, err := idem.Later(memoryOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), "publish", cartID, func(context.Context, cart) error { return nil })
+	_, err := idem.Later(memoryOperation(t, idem.AtMostOnce, neverRan, reconcileAtOnce), "publish", cartID, func(context.Context, cart) error { return nil }, idem.WithoutFingerprint())
 	wantError(t, err, idem.ErrConfig)
 }
 
@@ -242,7 +242,7 @@ func TestFirstRunOfLaterHasOnlyTheSavedValues(t *testing.T) {
 	publish, err := idem.Later(op, "publish", cartID, func(ctx context.Context, _ cart) error {
 		seen = fmt.Sprint(ctx.Value(tenantKey{}), " ", ctx.Value(otherKey{}))
 		return nil
-	}, savesTenant)
+	}, savesTenant, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 
 	testenv.Must(t, publish(context.WithValue(ofTenant(t.Context(), "north"), otherKey{}, "other"), firstCart))

@@ -334,7 +334,7 @@ func TestJobAndItsStepsLastUntilItEnds(t *testing.T) {
 			enqueue, err := idem.Later(op, "checkout", cartID, func(ctx context.Context, in cart) error {
 				store.Set(&store.ReleaseHook, release) // no earlier, because storing a job also sends a release
 				return testenv.ErrorOf(c.run(ctx, in))
-			})
+			}, idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			c.down.Store(true)
 			testenv.Must(t, enqueue(t.Context(), firstCart))

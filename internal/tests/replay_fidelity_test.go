@@ -225,7 +225,7 @@ func runsInNextBuild[In any](t *testing.T, input receipt) (ran bool) {
 		store := stores.Memory(t)
 		first := operationOn(t, store, idem.AtLeastOnce, idem.WithCodec(indentingCodec{"  "}), idem.WithTypeName[receipt]("input"))
 		enqueue, err := idem.Later(first, "mail", func(receipt) (string, error) { return "order-7", nil },
-			func(context.Context, receipt) error { return context.DeadlineExceeded })
+			func(context.Context, receipt) error { return context.DeadlineExceeded }, idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		testenv.Must(t, enqueue(t.Context(), input))
 		testenv.Must(t, first.Drain(t.Context()))
@@ -234,7 +234,7 @@ func runsInNextBuild[In any](t *testing.T, input receipt) (ran bool) {
 		_, err = idem.Later(next, "mail", func(In) (string, error) { return "order-7", nil }, func(context.Context, In) error {
 			ran = true
 			return nil
-		})
+		}, idem.WithoutFingerprint())
 		testenv.Must(t, err)
 		time.Sleep(time.Minute) // the job's backoff
 		testenv.Must(t, next.ResumeOnce(t.Context()))

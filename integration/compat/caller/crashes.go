@@ -21,7 +21,7 @@ func jobThatCrashedTwice(ctx context.Context, p *play) (answer string) {
 			value(idem.Step(ctx, "charge", p.charge))
 			close(charged)
 			select {}
-		}))
+		}, idem.WithoutFingerprint()))
 		check(announce(ctx, event{p.key, 500}))
 		<-charged
 	}
@@ -39,7 +39,7 @@ func jobThatCrashedTwice(ctx context.Context, p *play) (answer string) {
 		p.hang()
 		answer = fmt.Sprintf("%s; %s; marked: %v", sent(ctx, e), describe(idem.Step(ctx, "charge", p.charge)), marked)
 		return nil
-	}))
+	}, idem.WithoutFingerprint()))
 	check(op.Resume(resuming))
 	return answer
 }

@@ -334,6 +334,6 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	if b.now > day { // a deployment has renamed the function
 		name, opts = "publish", []idem.WrapOption{idem.WithFormerName(name)}
 	}
-	b.announce, err = idem.Later(b.events, name, byID, b.send, opts...)
+	b.announce, err = idem.Later(b.events, name, byID, b.send, append(opts, idem.WithoutFingerprint())...)
 	testenv.Must(t, err)
 }

@@ -263,7 +263,7 @@ func (c *cohort) newService(i int, store driver.Driver) *service {
 	run := func(ctx context.Context, o order) (int, error) { return c.payments[o.ID].run(ctx, o) }
 	if setup.isJob {
 		handle := func(ctx context.Context, o order) error { return testenv.ErrorOf(run(ctx, o)) }
-		enqueue, err := idem.Later(op, "pay", key, handle, protection...)
+		enqueue, err := idem.Later(op, "pay", key, handle, append(protection, idem.WithoutFingerprint())...)
 		testenv.Must(c.t, err)
 		return &service{Operation: op, enqueue: enqueue}
 	}

@@ -102,7 +102,8 @@ func (b *biller) runHour(t *testing.T, store driver.Driver, due ...Renewal) *ide
 	renewAll, err := idem.LaterBatch(renewals, "start", key, func(ctx context.Context, r Renewal) error {
 		_, err := renewOnce(ctx, r)
 		return err
-	}, idem.WithUniqueKeys())
+	}, idem.WithUniqueKeys(),
+		idem.WithoutFingerprint())
 	testenv.Must(t, err)
 
 	ctx := t.Context()

@@ -145,7 +145,7 @@ func TestSDKResultCanBeWrappedOrCopiedOnlyForNewOrders(t *testing.T) {
 // startReceiptJob registers a job that sends a receipt for its input.
 func startReceiptJob[In any](p *process, jobs *idem.Operation, idOf func(In) string) func(context.Context, In) error {
 	send := func(ctx context.Context, in In) error { return testenv.ErrorOf(p.bank.pay(stepKey(ctx), idOf(in))) }
-	return must(idem.Later(jobs, "receipt", idem.KeyOf(idOf), send, idem.WithUniqueKeys()))
+	return must(idem.Later(jobs, "receipt", idem.KeyOf(idOf), send, idem.WithUniqueKeys(), idem.WithoutFingerprint()))
 }
 
 func TestWaitingJobNeedsAHandlerWithItsOldInputType(t *testing.T) {

@@ -58,7 +58,7 @@ func TestDeadLetterWithoutStepsIsCorrectedUnderANewKey(t *testing.T) {
 	enqueue := must(idem.Later(jobs, "ship", idem.KeyOf(func(in shipment) string { return in.Key }),
 		func(ctx context.Context, in shipment) error {
 			return testenv.ErrorOf(s.bank.pay(stepKey(ctx), in.Address))
-		}))
+		}, idem.WithoutFingerprint()))
 	for _, in := range []shipment{{"e1", "Elm Street"}, {"e1", "ignored"}, {"e1/2", "Oak Street"}, {"e1/2", "Oak Street"}} {
 		testenv.Must(t, enqueue(p.ctx, in))
 		p.settle(jobs)

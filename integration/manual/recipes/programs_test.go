@@ -121,7 +121,7 @@ func (s *shop) startShipper(name string, opts ...idem.WrapOption) *shipper {
 				return err
 			}
 			return j.ship(ctx, in.Address)
-		}, append(opts, idem.WithUniqueKeys())...))
+		}, append(opts, idem.WithUniqueKeys(), idem.WithoutFingerprint())...))
 	return j
 }
 

@@ -58,7 +58,7 @@ func runJob[T any](t *testing.T, input T) *job {
 	enqueue, err := idem.Later(j.op, jobName, idem.KeyOf(func(T) string { return jobKey }), func(context.Context, T) error {
 		j.ran.Store(true)
 		return nil
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	testenv.Must(t, enqueue(t.Context(), input))
 	testenv.Must(t, j.op.Drain(t.Context()))
@@ -69,7 +69,7 @@ func runJob[T any](t *testing.T, input T) *job {
 func wantRefused[T any](t *testing.T, input T) {
 	t.Helper()
 	op := stores.Operation(t, "jobs", stores.Memory(t), idem.AtLeastOnce, idem.WithUncheckedType[T]())
-	enqueue, err := idem.Later(op, jobName, idem.KeyOf(func(T) string { return jobKey }), func(context.Context, T) error { return nil })
+	enqueue, err := idem.Later(op, jobName, idem.KeyOf(func(T) string { return jobKey }), func(context.Context, T) error { return nil }, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	if err := enqueue(t.Context(), input); !errors.Is(err, idem.ErrConfig) {
 		t.Errorf("got %v, want ErrConfig", err)

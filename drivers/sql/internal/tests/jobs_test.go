@@ -54,7 +54,7 @@ func newBilling(b *testStore, work func(context.Context) error, opts ...idem.Wra
 			return nil
 		}
 		return work(ctx)
-	}, opts...)
+	}, append(opts, idem.WithoutFingerprint())...)
 	testenv.Must(b.t, err)
 	return q
 }

@@ -65,7 +65,7 @@ func job(op *idem.Operation) {
 	must(idem.Later(op, "publish", keyOf, func(_ context.Context, event json.RawMessage) error {
 		received <- event
 		return nil
-	}))
+	}, idem.WithoutFingerprint()))
 
 	// The job is due after a backoff. The limit only ends the wait for one that can't be read.
 	for start := time.Now(); len(received) == 0; time.Sleep(100 * time.Millisecond) {

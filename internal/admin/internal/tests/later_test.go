@@ -53,7 +53,7 @@ func newOutbox(t *testing.T, d driver.Driver, opts ...idem.OperationOption) *out
 		}
 		o.sent.Add(1)
 		return nil
-	})
+	}, idem.WithoutFingerprint())
 	testenv.Must(t, err)
 	return o
 }

@@ -235,7 +235,7 @@ func (r *trial[T]) job() error {
 		if err != nil {
 			return err
 		}
-		enqueue, err := idem.Later(op, "send", r.keyOf, send, r.wrapOptions()...)
+		enqueue, err := idem.Later(op, "send", r.keyOf, send, append(r.wrapOptions(), idem.WithoutFingerprint())...)
 		if err != nil {
 			return err
 		}
