@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,7 +44,7 @@ func TestAbandonedChargeIsListedWithItsExpiryAndSettledWithoutARetry(t *testing.
 		month := func() string { return time.Now().Add(chargeRetention).UTC().Format(time.DateOnly) }
 		earliest := month()
 		hasExpiry := func(text string) bool { return strings.Contains(text, earliest) || strings.Contains(text, month()) }
-		attempt(t, op, "refused", context.DeadlineExceeded)
+		attempt(t, op, "refused", errors.New("too many requests"))
 		abandon(t, op, "charged")
 		abandon(t, op, "never-arrived")
 

@@ -121,6 +121,11 @@ func (e notFinalError) Error() string {
 // response.
 func (e notFinalError) ErrorType() string { return strconv.Itoa(int(e)) }
 
+// LostReply reports whether the status says that a service behind the handler didn't respond properly.
+func (e notFinalError) LostReply() bool {
+	return e == http.StatusBadGateway || e == http.StatusGatewayTimeout
+}
+
 // inconclusiveError explains why a key's outcome is unknown although its handler responded. Its value
 // is the status.
 type inconclusiveError int
