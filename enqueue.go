@@ -12,6 +12,7 @@ import (
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/protocol/resume"
 )
 
@@ -65,7 +66,7 @@ func (w *wrappedFunc[In, Out]) storeJobs(ctx context.Context, jobs []*newJob[Out
 		switch record := &records[i]; {
 		case record.Decision == driver.DecisionClaimed:
 			job.stored = true
-		case record.Decision == 0, !driver.SameFingerprint(record.Fingerprint, job.request.fingerprint):
+		case record.Decision == 0, !driver.SameFingerprint(record.Fingerprint, job.request.fingerprint), job.mayReplace(ctx, record):
 			if err := job.store(ctx); err != nil {
 				return txCtx, withBatchIndex(err, slices.Index(jobs, job), len(jobs))
 			}
@@ -174,6 +175,15 @@ func (t *newJob[Out]) store(ctx context.Context) error {
 		return same
 	}
 	ctx, record, err := t.op.engine.Schedule(ctx, &t.engineCall, isSameRequest)
+	if err == nil && t.mayReplace(ctx, &record) {
+		mayBeFree, storeErr := t.op.engine.FreeKeyOfDeadLetter(ctx, t.engineCall.Key, &record)
+		if storeErr != nil {
+			return t.Error(engine.StoreProblem(ctx, storeErr))
+		}
+		if mayBeFree {
+			ctx, record, err = t.op.engine.Schedule(ctx, &t.engineCall, isSameRequest)
+		}
+	}
 	if err != nil || record.Decision == driver.DecisionClaimed {
 		t.stored = err == nil
 		return err
@@ -193,4 +203,17 @@ func (t *newJob[Out]) store(ctx context.Context) error {
 	mismatch.Err = formerErr
 	t.mismatch = mismatch
 	return nil
+}
+
+// mayReplace reports whether the record may be a dead letter whose key is free for this job. That
+// depends on how the record was stored, and not on the handler's current options. The retry of an
+// enclosing function replaces nothing, because its job is the one that failed.
+func (t *newJob[Out]) mayReplace(ctx context.Context, record *driver.ClaimResult) bool {
+	if !engine.MayBeExtendedDeadLetter(record) || mayBelongToOuterKey(engine.FromContext(ctx), record) {
+		return false
+	}
+	// An outcome that this process can't read may be a failure too.
+	plain, _ := t.op.outcomeFormat.Open(t.engineCall.Key, record.Outcome)
+	o, err := envelope.Parse(plain)
+	return err != nil || o.Kind == envelope.Failure
 }
