@@ -90,7 +90,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	}
 	t.FirstFormat = firstFormatDetector{migrator: &s.migrator}
 	t.JoinsOtherPool = &s.db.joinsOtherPool
-	t.JobSlots = traits.NewJobSlots(s.db.pool.conns.Size)
+	t.JobSlots = s.db.sharedJobSlots()
 	if d.WhyNoExactlyOnce == "" {
 		t.CommitMarks = commitMarks{db: &s.db}
 	}

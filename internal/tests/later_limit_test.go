@@ -104,7 +104,7 @@ func TestResumedJobsStayBelowTheSizeOfTheirStoresPool(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const pool = 20
-		store := batchingStore{overload.NewStore(t), traits.Hold(traits.Traits{JobSlots: traits.NewJobSlots(func() int { return pool })})}
+		store := storeWithPool(t, func() traits.PoolUsage { return traits.PoolUsage{Size: pool} })
 		op := stores.Operation(t, "billing", store, idem.AtLeastOnce)
 		var resumed atomic.Int64
 		finish := make(chan struct{})
@@ -212,5 +212,65 @@ func TestPoisonousJobRunsAloneAfterTwoCrashesButNotAfterOne(t *testing.T) {
 			t.Errorf("the crashes interrupted %v jobs, and %d finished; want %v and %d", got, q.finished.Load(), want, others)
 		}
 		time.Sleep(24 * time.Hour) // the crashed processes give up on storing their outcomes
+	})
+}
+
+func storeWithPool(t *testing.T, usage func() traits.PoolUsage) batchingStore {
+	t.Helper()
+	return batchingStore{overload.NewStore(t), traits.Hold(traits.Traits{JobSlots: traits.NewJobSlots(usage)})}
+}
+
+func TestOutboxThatWaitsForAnIdlePoolIsToldHowToRunFaster(t *testing.T) {
+	t.Parallel()
+	const jobs = 60
+	for want, opts := range map[time.Duration][]idem.OperationOption{jobs / 3 * time.Second: nil, time.Second: {idem.WithConcurrentJobs(64)}} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testenv.Log
+			store := storeWithPool(t, func() traits.PoolUsage { return traits.PoolUsage{Size: 4} })
+			op := stores.Operation(t, "events", store, idem.AtLeastOnce, append(opts, idem.WithLogger(log.Logger()))...)
+			send, err := idem.LaterBatch(op, "send", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+			testenv.Must(t, err)
+
+			began := time.Now()
+			testenv.Must(t, errors.Join(send(t.Context(), numberedKeys("job", jobs)), op.Drain(t.Context())))
+			reports := strings.Count(log.String(), "WithConcurrentJobs")
+			if took := time.Since(began).Truncate(time.Second); took != want || reports != 1-len(opts) {
+				t.Errorf("the jobs took %v with %d reports, want %v with %d", took, reports, want, 1-len(opts))
+			}
+		})
+	}
+}
+
+func TestDrainLeavesAJobToResumeWhileAnotherOperationsJobHasItsSlot(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store, finish := storeWithPool(t, func() traits.PoolUsage { return traits.PoolUsage{Size: 2} }), make(chan struct{})
+		var runs atomic.Int64
+		var last *idem.Operation
+		for _, alias := range []idem.Alias{"hanging", "waiting"} {
+			last = stores.Operation(t, alias, store, idem.AtLeastOnce)
+			send, err := idem.Later(last, "send", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+				runs.Add(1)
+				<-finish
+				return nil
+			})
+			testenv.Must(t, err)
+			testenv.Must(t, send(t.Context(), "job"))
+			synctest.Wait()
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := last.Drain(ctx); err != nil || runs.Load() != 1 {
+			t.Errorf("got %v after %d runs, want nil after only the other operation's", err, runs.Load())
+		}
+		close(finish)
+		testenv.Must(t, last.ResumeOnce(t.Context()))
+		if runs.Load() != 2 {
+			t.Error("Resume didn't run the skipped job")
+		}
 	})
 }
