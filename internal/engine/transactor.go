@@ -77,8 +77,7 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 	go func(replies chan<- wait.Reply[driver.TransactResult]) {
 		wait.GrowStack()
 		defer done()
-		p := driver.TransactParams{Claim: claim}
-		res, err := e.transactor.Transact(driverCtx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		res, err := e.transactRecovering(driverCtx, claim, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			g := &grantedTxClaim{tx, c, make(chan functionResult, 1)}
 			select {
 			case grants <- g:
@@ -109,6 +108,27 @@ func (e *Engine) beginTransaction(ctx, limit context.Context, claim driver.Claim
 		leave()
 	}
 	return t, nil
+}
+
+// transactRecovering turns a panic in the driver's goroutine into the transaction's error. Once fn has
+// succeeded, that panic may have followed the commit.
+func (e *Engine) transactRecovering(ctx context.Context, claim driver.ClaimParams, fn driver.TransactFunc) (driver.TransactResult, error) {
+	var granted driver.ClaimResult
+	var mayHaveCommitted bool
+	res, err := wait.Recovering(func() (driver.TransactResult, error) {
+		return e.transactor.Transact(ctx, driver.TransactParams{Claim: claim}, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+			completion, err := fn(tx, c)
+			granted, mayHaveCommitted = c, err == nil && !c.Joined
+			return completion, err
+		})
+	})
+	if !errors.Is(err, wait.ErrPanicked) {
+		return res, err
+	}
+	if mayHaveCommitted {
+		err = errors.Join(driver.ErrUnknown, err)
+	}
+	return driver.TransactResult{Claim: granted}, err
 }
 
 // receiveTxReply waits for the driver, and gives up soon after ctx is done unless the call joined a

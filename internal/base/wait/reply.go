@@ -2,6 +2,7 @@ package wait
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -30,13 +31,8 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 	}
 	replies := make(chan Reply[T], 1)
 	go func() {
-		defer func() {
-			if cause := recover(); cause != nil {
-				replies <- Reply[T]{Err: fmt.Errorf("the store's client panicked: %v\n%s", cause, callstack.WithoutArguments())}
-			}
-		}()
 		GrowStack()
-		result, err := send()
+		result, err := Recovering(send)
 		replies <- Reply[T]{result, err}
 	}()
 	r, ok := Receive(ctx, replies)
@@ -44,6 +40,20 @@ func Request[T any](ctx context.Context, send func() (T, error)) (T, error) {
 		r.Err = ctx.Err()
 	}
 	return r.Result, r.Err
+}
+
+// ErrPanicked is wrapped by the error that [Recovering] makes of a panic.
+var ErrPanicked = errors.New("the store's client panicked")
+
+// Recovering calls send, and turns a panic into its error. Use it in a goroutine where the program can't
+// recover, so that a bug in a tracer or another hook doesn't end the process.
+func Recovering[T any](send func() (T, error)) (result T, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%w: %v\n%s", ErrPanicked, cause, callstack.WithoutArguments())
+		}
+	}()
+	return send()
 }
 
 // Receive waits for a value from c. It gives up and returns false 25 ms after ctx is done.
