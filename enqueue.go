@@ -27,7 +27,7 @@ func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *re
 			return withBatchIndex(err, i, len(ins))
 		}
 	}
-	if err := w.op.verifyIfForgotten(ctx, jobs[0].settings); err != nil {
+	if err := w.op.verifyIfForgotten(ctx, jobs[0].settings, w.op.engine.MayJoin(ctx)); err != nil {
 		return err
 	}
 	if err := storeOuterStepFailures(ctx); err != nil {
