@@ -7,7 +7,9 @@ import (
 	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
+	"reflect"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/format/outcome"
 )
@@ -44,6 +46,47 @@ func (w *wrappedFunc[In, Out]) markIfInputIsInvalid(ctx context.Context, key str
 	if isInvalid {
 		e.Err = invalidInputError{e.Err}
 	}
+}
+
+// refuseHugeInput returns the error that a call would end with if its input is far too large, before a
+// fingerprint takes several times that much memory. It returns nil if it isn't sure.
+func (w *wrappedFunc[In, Out]) refuseHugeInput(ctx context.Context, key string, in *In) error {
+	const hugeSize, maxDepth = 16 * MaxResumableInput, 6
+	if roughSize(reflect.ValueOf(in), maxDepth) < hugeSize {
+		return nil
+	}
+	_, err := w.op.encodeWholeInput(driver.Key{}, in, nil)
+	if _, isTooLarge := errors.AsType[largeInputError](err); !isTooLarge || !w.isUnused(ctx, key) {
+		return nil
+	}
+	return &Error{Reason: ErrConfig, Operation: w.op.alias, Key: key, Err: invalidInputError{unstorableInputCause(err)}}
+}
+
+// roughSize adds up the lengths of the strings and collections in v, and looks at only the first few
+// elements of each slice.
+func roughSize(v reflect.Value, depth int) (size int) {
+	const maxElements = 4
+	if depth == 0 {
+		return 0
+	}
+	switch v.Kind() { //nolint:exhaustive // the others are small
+	case reflect.String, reflect.Map:
+		return v.Len()
+	case reflect.Pointer, reflect.Interface:
+		return roughSize(v.Elem(), depth-1)
+	case reflect.Slice:
+		for i := range min(v.Len(), maxElements) {
+			size = max(size, roughSize(v.Index(i), depth-1))
+		}
+		return v.Len() * max(size, 1)
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if field := v.Field(i); field.CanInterface() { // another goroutine may be changing a private field
+				size += roughSize(field, depth-1)
+			}
+		}
+	}
+	return size
 }
 
 // isUnused reports whether the store confirms that key has no record.
