@@ -52,6 +52,29 @@ func (op *Operation) Backlogs(ctx context.Context) (all []Backlog, _ error) {
 	return all, searchErr
 }
 
+// StrandedHandlers returns the names of the job handlers that this process lacks, and whose jobs no
+// process has touched for the duration overdue. Only a SQL store can find them.
+func (op *Operation) StrandedHandlers(ctx context.Context, overdue time.Duration) (names []string, _ error) {
+	missing, err := op.functionsMissingFrom(ctx, op.Resumables.List())
+	store, ok := driver.As[driver.Resumer](op.Driver)
+	if err != nil || !ok {
+		return nil, err
+	}
+	for _, f := range missing {
+		if !identity.IsJobScope(identity.NewKeySpace(op.KeySpace).NestedScopes(f.Scope)) {
+			continue // a resumable call is listed once its window ends
+		}
+		res, err := store.Unfinished(ctx, driver.UnfinishedParams{Scope: f.Scope, Limit: 1})
+		if err != nil {
+			return names, err
+		}
+		if len(res.Keys) > 0 && res.Keys[0].Idle > overdue {
+			names = append(names, f.Name)
+		}
+	}
+	return names, nil
+}
+
 // functionsMissingFrom returns the name and scope of each other function that has unfinished keys in
 // the operation's key space.
 func (op *Operation) functionsMissingFrom(ctx context.Context, known []resume.Function) (missing []resume.Function, _ error) {
