@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
+	"github.com/idem-go/idem/internal/protocol/nested"
 	"github.com/idem-go/idem/internal/protocol/resume"
 )
 
@@ -34,6 +36,27 @@ func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *re
 		return err
 	}
 
+	if _, isNested := outerMemory(ctx); isNested {
+		return w.enqueueUnlessRemembered(ctx, jobs, ins, starts)
+	}
+	return w.storeAndStart(ctx, jobs, ins, starts)
+}
+
+// enqueueUnlessRemembered keeps a late retry of the enclosing call from repeating jobs that have since
+// finished and expired.
+func (w *wrappedFunc[In, Out]) enqueueUnlessRemembered(ctx context.Context, jobs []*newJob[Out], ins []In, starts *resume.JobQueue) error {
+	first, key := jobs[0], keyOfJobs(jobs)
+	if _, found, err := first.recallFromOuterRun(ctx, key); found || err != nil {
+		return err
+	}
+	err := w.storeAndStart(ctx, jobs, ins, starts)
+	if m, ok := memoryThatOutlasts(ctx, first.settings); ok && err == nil {
+		first.remember(ctx, m, key, &nested.Copy{CompletedAt: time.Now()}, DefaultRetention)
+	}
+	return err
+}
+
+func (w *wrappedFunc[In, Out]) storeAndStart(ctx context.Context, jobs []*newJob[Out], ins []In, starts *resume.JobQueue) error {
 	txCtx, err := w.storeJobs(ctx, jobs)
 	for i, job := range jobs {
 		if job.stored {
@@ -195,14 +218,11 @@ func (t *newJob[Out]) store(ctx context.Context) error {
 		t.renewForOuterRun(ctx, t.engineCall.Key, &record)
 		return nil
 	}
-	// An interrupted comparison says nothing about whether the requests differ.
-	if interrupted, ok := formerErr.(*engine.Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
-		return t.Error(interrupted)
+	err = t.failedComparisonError(formerErr)
+	if errors.Is(err, ErrMismatch) {
+		t.mismatch, err = err, nil
 	}
-	mismatch := t.mismatchError()
-	mismatch.Err = formerErr
-	t.mismatch = mismatch
-	return nil
+	return err
 }
 
 // mayReplace reports whether the record may be a dead letter whose key is free for this job. That

@@ -72,7 +72,7 @@ func (f *Format) ResultAndLoss(key driver.Key, t *Type, v any) (stored []byte, w
 	if loss.Path != "" {
 		plain = append(envelope.AppendHeader(nil, envelope.Value, t.Codec.Name(), t.Name, loss.Path), payload...)
 	}
-	stored, err = f.seal(key, append(make([]byte, 0, len(plain)+envelope.SumSize), plain...))
+	stored, err = f.Seal(key, append(make([]byte, 0, len(plain)+envelope.SumSize), plain...))
 	if err != nil || f.exceedsStoreLimit(len(stored)) {
 		return f.Omitted(key), false, Loss{}, err
 	}
@@ -99,7 +99,7 @@ func (f *Format) IsOnlyCommitted(key driver.Key, stored []byte) bool {
 
 func (f *Format) omitted(key driver.Key, text string) []byte {
 	plain := envelope.AppendHeader(nil, envelope.Omitted, "", "", text)
-	if sealed, err := f.seal(key, plain); err == nil {
+	if sealed, err := f.Seal(key, plain); err == nil {
 		return sealed
 	}
 	return envelope.Close(plain)
@@ -142,7 +142,7 @@ func (f *Format) encodeFailure(key driver.Key, c codec.Codec, failure error, sho
 	}
 
 	for _, form := range (failureForm{first, text, rest}).shrinking(len(known)) {
-		stored, err = f.seal(key, append(envelope.AppendHeader(nil, envelope.Failure, c.Name(), form.firstError, form.text), form.errors...))
+		stored, err = f.Seal(key, append(envelope.AppendHeader(nil, envelope.Failure, c.Name(), form.firstError, form.text), form.errors...))
 		if err != nil {
 			break
 		}
@@ -177,8 +177,8 @@ func (f *Format) failureFitsWhole(n int) bool {
 
 func (f *Format) exceedsStoreLimit(n int) bool { return f.MaxStored > 0 && n > f.MaxStored }
 
-// seal applies the transforms to an encoded outcome, and appends a checksum.
-func (f *Format) seal(key driver.Key, plain []byte) ([]byte, error) {
+// Seal applies the transforms to an encoded outcome, and appends a checksum.
+func (f *Format) Seal(key driver.Key, plain []byte) ([]byte, error) {
 	if len(f.Transforms) == 0 {
 		return envelope.Close(plain), nil
 	}

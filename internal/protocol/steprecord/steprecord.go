@@ -3,11 +3,14 @@
 package steprecord
 
 import (
+	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
 )
 
@@ -42,6 +45,15 @@ func IsListedAsFailed(listed string) bool { return strings.HasSuffix(listed, fai
 
 // NameInList reverses [ListedName], unless that shortened the name.
 func NameInList(listed string) string { return strings.TrimSuffix(listed, failedSuffix) }
+
+// NestedOutcomeName is the name under which the store lists a nested call's remembered outcome.
+const NestedOutcomeName = "idem.nested"
+
+// Finished returns the steps of a call's function that have an outcome, in any order.
+func Finished(ctx context.Context, keeper driver.StepKeeper, call *driver.Record) ([]driver.Step, error) {
+	res, err := engine.Once(ctx, keeper.Steps, driver.StepsParams{Key: call.Key, Generation: call.Generation})
+	return slices.DeleteFunc(res.Steps, func(s driver.Step) bool { return s.Name == NestedOutcomeName }), err
+}
 
 // InterruptedTxRetention keeps a transactional step's record while a run may have committed it but
 // none finished it. It stands in for [driver.RetainForever], which a [driver.TakeOver] claim can't

@@ -1,0 +1,98 @@
+// Package nested remembers a nested call's success under the enclosing key, so that a late retry of
+// that key doesn't repeat the call after its own record expired.
+//
+// Extending the nested record would be simpler, but would also silence other callers, such as a daily
+// digest that every order triggers. The copy is a step note (see [engine.Run.WriteStepNote]), so it ends
+// with the enclosing key's steps, and changes no key that a provider sees.
+package nested
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/format/outcome"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+)
+
+// Memory holds the outcomes of one run's nested calls.
+type Memory struct {
+	Run    *engine.Run
+	Format *outcome.Format // the enclosing operation's, so that a copy is as private as its steps
+}
+
+// Copy is what [Memory] keeps of a nested call's record.
+type Copy struct {
+	Fingerprint []byte
+	Outcome     []byte // in its stored form; empty for jobs
+	CompletedAt time.Time
+	ExpiresAt   time.Time // when the original was due to expire
+}
+
+// layoutName identifies the payload's layout. It's stored, so change it only if the layout changes.
+const layoutName = "nested outcome, version 1"
+
+var errUnreadable = errors.New("the enclosing call's copy of this call's outcome is malformed")
+
+// Remember stores c for the nested key, unless there's a copy already.
+func (m Memory) Remember(ctx context.Context, nested driver.Key, c *Copy) error {
+	data := envelope.AppendHeader(nil, envelope.Value, "", layoutName, string(c.Fingerprint))
+	for _, t := range []time.Time{c.CompletedAt, c.ExpiresAt} {
+		data = binary.AppendVarint(data, t.UnixMicro())
+	}
+	key := m.keyOfCopy(nested)
+	stored, err := m.Format.Seal(key, append(data, c.Outcome...))
+	if err == nil {
+		m.Run.WriteStepNote(ctx, key, steprecord.NestedOutcomeName, stored)
+	}
+	return err
+}
+
+// Recall returns the nested key's copy once the original may have expired. Until then, only the original
+// counts, so that forgetting it still lets the call run again.
+func (m Memory) Recall(ctx context.Context, nested driver.Key) (c Copy, found bool, err error) {
+	key := m.keyOfCopy(nested)
+	stored, err := m.Run.ReadStepNote(ctx, key)
+	if stored == nil {
+		return c, false, err
+	}
+	plain, err := m.Format.Open(key, stored)
+	if err != nil {
+		return c, false, err
+	}
+	o, err := envelope.Parse(plain)
+	if err != nil || o.Name != layoutName {
+		return c, false, errUnreadable
+	}
+
+	c = Copy{Fingerprint: []byte(o.Text), Outcome: o.Payload}
+	for _, t := range []*time.Time{&c.CompletedAt, &c.ExpiresAt} {
+		micros, size := binary.Varint(c.Outcome)
+		if size <= 0 {
+			return c, false, errUnreadable
+		}
+		*t, c.Outcome = time.UnixMicro(micros).UTC(), c.Outcome[size:]
+	}
+	now := time.UnixMicro(m.Run.Generation).Add(m.Run.KeyAge())
+	return c, now.Add(driver.FenceMemory).After(c.ExpiresAt), nil
+}
+
+// Forget deletes the nested key's copy, if there is one.
+func (m Memory) Forget(ctx context.Context, nested driver.Key) error {
+	return m.Run.DeleteStepNote(ctx, m.keyOfCopy(nested))
+}
+
+// keyOfCopy has a step's scope, so that listings skip it, but an ID that no one takes for a step's.
+func (m Memory) keyOfCopy(nested driver.Key) driver.Key {
+	outer := m.Run.Key
+	sum := sha256.Sum256([]byte(identity.JoinParts(outer.ID, strconv.FormatInt(m.Run.Generation, 10), nested.Scope, nested.ID)))
+	return driver.Key{Scope: identity.JoinScope(outer.Scope, ""), ID: "nested-" + hex.EncodeToString(sum[:])}
+}

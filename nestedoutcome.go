@@ -1,0 +1,149 @@
+package idem
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/protocol/nested"
+)
+
+// A nested call's outcome has to last as long as the enclosing key can run again. A retention that the
+// program chose may end on purpose, so this file covers only the default one.
+
+// outerMemory returns the memory of the call around ctx. ok is false if it has none, or if a
+// transaction could still undo the nested call.
+func outerMemory(ctx context.Context) (m nested.Memory, ok bool) {
+	run := engine.FromContext(ctx)
+	if run == nil || !run.CanKeepStepNotes() || run.Ended() || ctx.Value(driver.TransactionKey{}) != nil {
+		return m, false
+	}
+	return nested.Memory{Run: run, Format: &callOfRun(run).op.outcomeFormat}, true
+}
+
+// memoryThatOutlasts returns the memory of the call around ctx if that call can run again after an
+// outcome with these settings has expired.
+func memoryThatOutlasts(ctx context.Context, s *settings) (m nested.Memory, ok bool) {
+	if s.hasRetention || s.Tombstone > 0 || s.Retention != DefaultRetention {
+		return m, false
+	}
+	m, ok = outerMemory(ctx)
+	// Each retry extends a key, so one that has been failing for a while can outlast anything.
+	return m, ok && (m.Run.Resumable || m.Run.Settings.HalfDoneRetention() > s.Retention || m.Run.KeyAge() > time.Hour)
+}
+
+// recallFromOuterRun returns the enclosing key's copy of a nested outcome that may have expired.
+func (c *call) recallFromOuterRun(ctx context.Context, key driver.Key) (kept nested.Copy, found bool, err error) {
+	m, ok := outerMemory(ctx)
+	if !ok || m.Run.Attempt < 2 || m.Run.KeyAge() < DefaultRetention-time.Hour {
+		return kept, false, nil
+	}
+	if kept, found, err = m.Recall(ctx, key); err != nil {
+		return kept, false, c.Error(engine.StoreProblem(ctx, err))
+	}
+	return kept, found, nil
+}
+
+// executeUnlessRemembered passes a call to the engine, unless only the enclosing key still knows that
+// it succeeded.
+func (c *call) executeUnlessRemembered(ctx context.Context, w anyTask) (Info, engine.Answer, error) {
+	key := c.engineCall.Key
+	kept, found, err := c.recallFromOuterRun(ctx, key)
+	if found {
+		found, err = c.lacksOwnOutcome(ctx)
+	}
+	switch {
+	case err != nil:
+		return c.info(), engine.Answer{}, err
+	case found:
+		return c.replayCopy(ctx, w, &kept)
+	}
+
+	info, a, err := c.callEngine(ctx, c.op.engine, w, &c.engineCall)
+	if info.Replayed {
+		c.renewForOuterRun(ctx, key, &a.Record)
+	}
+	if r := &a.Record; err == nil && a.Recorded && len(r.Outcome) > 0 {
+		if m, ok := memoryThatOutlasts(ctx, c.settings); ok && hasDefaultLife(r) {
+			c.remember(ctx, m, key, &nested.Copy{Fingerprint: r.Fingerprint, Outcome: r.Outcome, CompletedAt: r.CompletedAt}, r.LifeLeft)
+		}
+	}
+	return info, a, err
+}
+
+// hasDefaultLife is false if Attempt.Retain chose another retention. FenceMemory allows for skewed clocks.
+func hasDefaultLife(r *driver.ClaimResult) bool {
+	return r.LifeLeft <= DefaultRetention+driver.FenceMemory && time.Since(r.CompletedAt)+r.LifeLeft+driver.FenceMemory >= DefaultRetention
+}
+
+func (c *call) remember(ctx context.Context, m nested.Memory, key driver.Key, kept *nested.Copy, lifeLeft time.Duration) {
+	kept.ExpiresAt = time.Now().Add(lifeLeft)
+	if err := m.Remember(ctx, key, kept); err != nil {
+		c.Notify(ctx, engine.Notice{Kind: engine.NoticeNotRecorded, Err: err})
+	}
+}
+
+// lacksOwnOutcome is false if the call's record will still be there for its claim. That record takes
+// precedence, because an operator may have corrected it.
+func (c *call) lacksOwnOutcome(ctx context.Context) (bool, error) {
+	res, err := c.op.engine.Inspect(ctx, c.engineCall.Key)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return false, c.Error(engine.StoreProblem(ctx, err))
+	}
+	return res.Record.State != driver.StateCompleted || res.Record.LifeLeft < driver.FenceMemory, nil
+}
+
+func (c *call) replayCopy(ctx context.Context, w anyTask, kept *nested.Copy) (Info, engine.Answer, error) {
+	info := c.info()
+	if !driver.SameFingerprint(kept.Fingerprint, c.engineCall.Fingerprint) {
+		if same, err := c.formerFingerprints.Contains(ctx, kept.Fingerprint, c.op.secrets.fingerprintKey()); !same {
+			return info, engine.Answer{}, c.failedComparisonError(err)
+		}
+	}
+	info.Recorded, info.Replayed, info.CompletedAt = true, true, kept.CompletedAt
+	record := driver.ClaimResult{Decision: driver.DecisionCompleted, Outcome: kept.Outcome, CompletedAt: kept.CompletedAt, Format: engine.RecordFormat}
+	return info, engine.Answer{Record: record, Recorded: true}, c.resultFromRecord(ctx, w, c.engineCall.Key, &record)
+}
+
+// failedComparisonError returns the error for a request that isn't known to be the stored one. cause
+// may be nil.
+func (c *call) failedComparisonError(cause error) error {
+	// An interrupted comparison says nothing about whether the requests differ.
+	if interrupted, ok := cause.(*engine.Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
+		return c.Error(interrupted)
+	}
+	mismatch := c.mismatchError()
+	mismatch.Err = cause
+	return mismatch
+}
+
+// forgetInOuterRun lets a function that undid a nested call, and forgot its key, make it again in any
+// later run.
+func forgetInOuterRun(ctx context.Context, key driver.Key) error {
+	m, ok := outerMemory(ctx)
+	if !ok {
+		return nil
+	}
+	if err := m.Forget(ctx, key); err != nil {
+		return callOfRun(m.Run).Error(engine.StoreProblem(ctx, err))
+	}
+	return nil
+}
+
+// keyOfJobs names a batch in the enclosing call's memory. One copy stands for all of its jobs, because
+// a copy of each would undo the point of a batch.
+func keyOfJobs[Out any](jobs []*newJob[Out]) driver.Key {
+	ids := make([]string, len(jobs))
+	for i, job := range jobs {
+		ids[i] = identity.JoinParts(job.engineCall.Key.Scope, job.engineCall.Key.ID, string(job.request.fingerprint))
+	}
+	slices.Sort(ids)
+	sum := sha256.Sum256([]byte(identity.JoinParts(ids...)))
+	return driver.Key{Scope: identity.LaterScope, ID: hex.EncodeToString(sum[:])}
+}
