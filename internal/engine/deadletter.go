@@ -44,7 +44,10 @@ func (e *Engine) prepareDeadLetter(ctx context.Context, c *Call, granted *driver
 // clocks that disagree.
 func MayBeExtendedDeadLetter(job *driver.ClaimResult) bool {
 	const minAge = StepRetention / 2
-	return job.Decision == driver.DecisionCompleted && job.LifeLeft < traits.DeadLetterRetention-minAge && time.Since(job.CompletedAt) > minAge
+	if job.Decision != driver.DecisionCompleted || job.LifeLeft > traits.DeadLetterRetention-minAge {
+		return false
+	}
+	return time.Since(job.CompletedAt) > minAge || job.DecidedAt.Sub(job.CompletedAt) > minAge
 }
 
 // FreeKeyOfDeadLetter deletes a job and its input if it's a dead letter that's kept only for operators.

@@ -85,7 +85,7 @@ func TestBatchSharesAStatementButTreatsEachJobAsIfItCameAlone(t *testing.T) {
 		"another job for a stored key":  {list{"ann", "stored=9"}, list{"ann stored", "stored"}, idem.ErrMismatch},
 		"the same job twice":            {list{"ann=5", "bob", "ann=5"}, list{"ann bob", "ann"}, nil},
 		"two jobs with one key":         {list{"ann=5", "ann=9"}, list{"ann", "ann"}, idem.ErrMismatch},
-		"a mismatch before a duplicate": {list{"ann=5", "ann=9", "bob", "bob"}, list{"ann bob", "ann"}, idem.ErrMismatch},
+		"a mismatch before a duplicate": {list{"ann=5", "ann=9", "bob", "bob"}, list{"ann bob", "ann", "bob"}, idem.ErrMismatch},
 		"a job that may yet fail":       {list{"ann", "half-stored"}, list{"ann half-stored", "half-stored"}, idem.ErrInProgress},
 		"the shared statement fails":    {list{"ann", "cut"}, list{"ann cut"}, idem.ErrStore},
 		"a separate statement fails":    {list{"ann", "large-cut"}, list{"large-cut"}, idem.ErrStore},

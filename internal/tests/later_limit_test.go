@@ -236,7 +236,7 @@ func TestOutboxThatWaitsForAnIdlePoolIsToldHowToRunFaster(t *testing.T) {
 
 			began := time.Now()
 			testenv.Must(t, errors.Join(send(t.Context(), numberedKeys("job", jobs)), op.Drain(t.Context())))
-			reports := strings.Count(log.String(), "WithConcurrentJobs")
+			reports := len(log.Lines("WARN", "WithConcurrentJobs"))
 			if took := time.Since(began).Truncate(time.Second); took != want || reports != 1-len(opts) {
 				t.Errorf("the jobs took %v with %d reports, want %v with %d", took, reports, want, 1-len(opts))
 			}

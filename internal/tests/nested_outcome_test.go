@@ -1,0 +1,180 @@
+package tests_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/servers/bubblestore"
+	"github.com/idem-go/idem/internal/testenv/stores"
+)
+
+var errWarehouseDown = errors.New("the warehouse is down")
+
+// monthlyOrders keeps orders for 30 days, and their nested charges for the default day.
+type monthlyOrders struct {
+	t             *testing.T
+	orders, cards *idem.Operation
+
+	charges      int
+	providerKeys map[string]bool
+}
+
+func newMonthlyOrders(t *testing.T, store driver.Driver) *monthlyOrders {
+	t.Helper()
+	m := &monthlyOrders{t: t, providerKeys: map[string]bool{}}
+	m.deploy(store)
+	return m
+}
+
+func (m *monthlyOrders) deploy(store driver.Driver, cardOptions ...idem.OperationOption) {
+	m.orders = stores.Operation(m.t, "orders", store, idem.AtLeastOnce, idem.WithRetention(30*day), idem.WithFailureRetention(day))
+	m.cards = stores.Operation(m.t, "cards", store, idem.AtLeastOnce, cardOptions...)
+}
+
+// place charges the card under a key that all orders share, and then calls finish.
+func (m *monthlyOrders) place(order string, cents int, finish func(context.Context) error) (receipt string, err error) {
+	err = idem.Do(m.t.Context(), order, func(ctx context.Context) (err error) {
+		receipt, err = idem.Execute(ctx, "ann", func(ctx context.Context) (string, error) {
+			attempt, _ := idem.FromContext(ctx)
+			m.providerKeys[attempt.StepKey("provider")] = true
+			m.charges++
+			return "receipt " + strconv.Itoa(m.charges), nil
+		}, idem.On(m.cards), idem.WithFingerprint(cents))
+		if err != nil {
+			return err
+		}
+		return finish(ctx)
+	}, idem.On(m.orders))
+	return receipt, err
+}
+
+func (m *monthlyOrders) wantReceipt(order string, failure error, want string) {
+	m.t.Helper()
+	if got, err := m.place(order, 500, func(context.Context) error { return failure }); got != want || !errors.Is(err, failure) {
+		m.t.Errorf("order %s: got %q and %v, want %q and %v", order, got, err, want, failure)
+	}
+}
+
+func TestLateRetryReceivesANestedResultThatExpired(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
+		m, crashing := newMonthlyOrders(t, store), store.NewProcess()
+		m.deploy(crashing)
+		_, _ = m.place("7", 500, func(context.Context) error { crashing.Kill(); return errWarehouseDown })
+
+		m.deploy(store)
+		time.Sleep(3 * day)
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		time.Sleep(25 * day)
+		if _, err := m.place("7", 900, nil); !errors.Is(err, idem.ErrMismatch) {
+			t.Errorf("another amount: got %v, want ErrMismatch", err)
+		}
+		shown, err := admin.New(store, nil).Show(t.Context(), admin.KeyOf(admin.Name{Operation: "orders", Key: "7"}))
+		if err != nil || len(shown.Steps) > 0 {
+			t.Errorf("got %v and the steps %v, want none for operators to see", err, shown.Steps)
+		}
+
+		m.deploy(store, idem.WithRetention(30*day))
+		m.wantReceipt("7", nil, "receipt 1")
+	})
+}
+
+func TestNestedResultIsRememberedOnlyWhileItsOwnEnclosingKeyIsUnfinished(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, declined := newMonthlyOrders(t, stores.Memory(t)), idem.Permanent(errors.New("sold out"))
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		m.wantReceipt("8", errWarehouseDown, "receipt 1")
+		time.Sleep(3 * day)
+		m.wantReceipt("8", nil, "receipt 1")
+		m.wantReceipt("9", declined, "receipt 2")
+		time.Sleep(3 * day)
+		m.wantReceipt("9", nil, "receipt 3")
+		time.Sleep(3 * day)
+		testenv.Must(t, m.orders.Forget(t.Context(), "7"))
+		m.wantReceipt("7", nil, "receipt 4")
+
+		// An outermost call with that key sends the same one.
+		testenv.Must(t, m.cards.Forget(t.Context(), "ann"))
+		testenv.Must(t, idem.Do(t.Context(), "ann", func(ctx context.Context) error {
+			if attempt, _ := idem.FromContext(ctx); len(m.providerKeys) != 1 || !m.providerKeys[attempt.StepKey("provider")] {
+				t.Errorf("got the provider's keys %v, want only %s", m.providerKeys, attempt.StepKey("provider"))
+			}
+			return nil
+		}, idem.On(m.cards)))
+	})
+}
+
+func TestForgettingOrCorrectingANestedOutcomeStillCounts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonthlyOrders(t, stores.Memory(t))
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		testenv.Must(t, m.cards.Forget(t.Context(), "ann"))
+		m.wantReceipt("7", nil, "receipt 2")
+
+		time.Sleep(3 * day)
+		_, _ = m.place("8", 500, func(ctx context.Context) error { return errors.Join(m.cards.Forget(ctx, "ann"), errWarehouseDown) })
+		time.Sleep(3 * day)
+		m.wantReceipt("8", errWarehouseDown, "receipt 4")
+
+		testenv.Must(t, m.cards.Correct(t.Context(), "ann", idem.Succeeded("the real receipt"), idem.WithRetention(30*day)))
+		time.Sleep(3 * day)
+		m.wantReceipt("8", nil, "the real receipt")
+	})
+}
+
+func TestNestedRetentionThatWasChosenStillEnds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		opts   []idem.OperationOption
+		retain time.Duration
+	}{
+		"by the operation":      {[]idem.OperationOption{idem.WithRetention(day)}, 0},
+		"a short one by Retain": {nil, time.Hour},
+		"a long one by Retain":  {nil, 2 * day},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, reminders := newMonthlyOrders(t, stores.Memory(t)), 0
+			m.deploy(stores.Memory(t), c.opts...)
+			remind := func(ctx context.Context) error {
+				reminders++
+				if attempt, _ := idem.FromContext(ctx); c.retain > 0 {
+					return attempt.Retain(c.retain)
+				}
+				return nil
+			}
+			for range 3 {
+				_ = idem.Do(t.Context(), "7", func(ctx context.Context) error {
+					return errors.Join(idem.Do(ctx, "remind ann", remind, idem.On(m.cards)), errWarehouseDown)
+				}, idem.On(m.orders))
+				time.Sleep(3 * day)
+			}
+			if reminders != 3 {
+				t.Errorf("%s: got %d reminders, want 3", name, reminders)
+			}
+		})
+	}
+}
+
+func TestLateRetryDoesNotEnqueueAJobThatFinishedAndExpired(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		m, o := newMonthlyOrders(t, store), newOutbox(t, store)
+		for _, order := range []string{"7", "7", "8"} {
+			_, _ = m.place(order, 500, func(ctx context.Context) error { return errors.Join(o.publish(ctx, "digest"), errWarehouseDown) })
+			time.Sleep(3 * day)
+		}
+		o.want(t, "digest", "digest")
+	})
+}
