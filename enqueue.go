@@ -89,7 +89,8 @@ func (w *wrappedFunc[In, Out]) storeJobs(ctx context.Context, jobs []*newJob[Out
 		switch record := &records[i]; {
 		case record.Decision == driver.DecisionClaimed:
 			job.stored = true
-		case record.Decision == 0, !driver.SameFingerprint(record.Fingerprint, job.request.fingerprint), job.mayReplace(ctx, record):
+		case record.Decision == 0, !driver.SameFingerprint(record.Fingerprint, job.request.fingerprint),
+			identity.HasOtherSecret(record.Fingerprint, job.request.fingerprint), job.mayReplace(ctx, record):
 			if err := job.store(ctx); err != nil {
 				return txCtx, withBatchIndex(err, slices.Index(jobs, job), len(jobs))
 			}
@@ -187,25 +188,12 @@ func (w *wrappedFunc[In, Out]) prepareJob(ctx context.Context, in In) (*newJob[O
 func (t *newJob[Out]) store(ctx context.Context) error {
 	var formerErr error
 	isSameRequest := func(fingerprint []byte) (same bool) {
-		if identity.HasOtherSecret(fingerprint, t.request.fingerprint) {
-			_, same, formerErr = t.op.former.CompareUnderSecretOf(ctx, fingerprint, &t.request.formerFingerprints)
-			return same
-		}
-		if driver.SameFingerprint(fingerprint, t.request.fingerprint) {
-			return true
-		}
-		same, formerErr = t.request.formerFingerprints.Contains(ctx, fingerprint, t.op.secrets.fingerprintKey())
+		same, formerErr = t.matchesFingerprint(ctx, fingerprint, t.request.fingerprint, &t.request.formerFingerprints)
 		return same
 	}
 	ctx, record, err := t.op.engine.Schedule(ctx, &t.engineCall, isSameRequest)
 	if err == nil && t.mayReplace(ctx, &record) {
-		mayBeFree, storeErr := t.op.engine.FreeKeyOfDeadLetter(ctx, t.engineCall.Key, &record)
-		if storeErr != nil {
-			return t.Error(engine.StoreProblem(ctx, storeErr))
-		}
-		if mayBeFree {
-			ctx, record, err = t.op.engine.Schedule(ctx, &t.engineCall, isSameRequest)
-		}
+		record, err = t.op.engine.ReplaceDeadLetter(ctx, &t.engineCall, &record, isSameRequest)
 	}
 	if err != nil || record.Decision == driver.DecisionClaimed {
 		t.stored = err == nil

@@ -101,26 +101,12 @@ func (c *call) lacksOwnOutcome(ctx context.Context) (bool, error) {
 
 func (c *call) replayCopy(ctx context.Context, w anyTask, kept *nested.Copy) (Info, engine.Answer, error) {
 	info := c.info()
-	if !driver.SameFingerprint(kept.Fingerprint, c.engineCall.Fingerprint) {
-		if same, err := c.formerFingerprints.Contains(ctx, kept.Fingerprint, c.op.secrets.fingerprintKey()); !same {
-			return info, engine.Answer{}, c.failedComparisonError(err)
-		}
+	if same, err := c.matchesFingerprint(ctx, kept.Fingerprint, c.engineCall.Fingerprint, &c.formerFingerprints); !same {
+		return info, engine.Answer{}, c.failedComparisonError(err)
 	}
 	info.Recorded, info.Replayed, info.CompletedAt = true, true, kept.CompletedAt
 	record := driver.ClaimResult{Decision: driver.DecisionCompleted, Outcome: kept.Outcome, CompletedAt: kept.CompletedAt, Format: engine.RecordFormat}
 	return info, engine.Answer{Record: record, Recorded: true}, c.resultFromRecord(ctx, w, c.engineCall.Key, &record)
-}
-
-// failedComparisonError returns the error for a request that isn't known to be the stored one. cause
-// may be nil.
-func (c *call) failedComparisonError(cause error) error {
-	// An interrupted comparison says nothing about whether the requests differ.
-	if interrupted, ok := cause.(*engine.Problem); ok { //nolint:errorlint // a wrapped problem belongs to another call
-		return c.Error(interrupted)
-	}
-	mismatch := c.mismatchError()
-	mismatch.Err = cause
-	return mismatch
 }
 
 // forgetInOuterRun lets a function that undid a nested call, and forgot its key, make it again in any

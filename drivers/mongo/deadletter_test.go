@@ -18,7 +18,8 @@ func TestDeadLetterOutlastsAWeekendWithoutStoppingADailyJob(t *testing.T) {
 			a := newApp(t, at(t, testenv.Mongo))
 			var passed atomic.Int64
 			a.store.SetAhead(func() time.Duration { return time.Duration(passed.Load()) - weekend.Length })
-			weekend.Store{Driver: a.store, Advance: func(d time.Duration) { passed.Add(int64(d)) }, InTransaction: inTransaction}.Check(t)
+			advance := func(d time.Duration) { passed.Add(int64(d)) }
+			weekend.Store{Driver: a.store, Advance: advance, InTransaction: inTransaction, KeepsRollback: inTransaction}.Check(t)
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/record"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
 // The store makes its decisions in Go. It reads a record together with the server's clock, applies
@@ -27,9 +28,12 @@ type queryRunner struct {
 	nowExpr        bson.D // the expression for the server's clock
 }
 
-// withQueryRunner calls f outside any session that ctx carries, and adds the method's name to its
-// error.
+// withQueryRunner calls f outside any session that ctx carries, unless that comes from
+// [traits.AsPartOfTransaction]. It adds the method's name to f's error.
 func withQueryRunner[T any](ctx context.Context, s *Store, method string, f func(context.Context, queryRunner) (T, error)) (T, error) {
+	if traits.IsPartOfTransaction(ctx) && ctx.Value(driver.TransactionKey{}) != nil {
+		return inCallersTransaction(ctx, s, method, f)
+	}
 	var none T
 	ctx = withoutSession(ctx)
 

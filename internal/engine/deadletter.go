@@ -50,28 +50,41 @@ func MayBeExtendedDeadLetter(job *driver.ClaimResult) bool {
 	return time.Since(job.CompletedAt) > minAge || job.DecidedAt.Sub(job.CompletedAt) > minAge
 }
 
-// FreeKeyOfDeadLetter deletes a job and its input if it's a dead letter that's kept only for operators.
-// A SQL store does that in ctx's transaction. mayBeFree is false if the record still has a right to
-// its key.
-func (e *Engine) FreeKeyOfDeadLetter(ctx context.Context, key driver.Key, job *driver.ClaimResult) (mayBeFree bool, _ error) {
-	ctx = traits.WithLockedReads(ctx)
-	note, err := e.Inspect(ctx, LastFailureKey(key))
+// ReplaceDeadLetter continues [Engine.Schedule], which found the record job. If that's a dead letter
+// that's kept only for operators, it deletes it along with its input, and schedules c in its place.
+// It returns the record that then counts.
+func (e *Engine) ReplaceDeadLetter(ctx context.Context, c *Call, job *driver.ClaimResult, isSameRequest func([]byte) bool) (driver.ClaimResult, error) {
+	inTx := traits.AsPartOfTransaction(ctx)
+	note, err := e.Inspect(inTx, LastFailureKey(c.Key))
 	letter, ok := decodeLastFailure(note.Record.Outcome)
+	isDeleted := false
 	switch {
 	case err != nil:
-		return false, err
-	case !ok || letter.Fence != job.Fence: // another call may have just replaced it
-		return true, nil
+	case !ok || letter.Fence != job.Fence: // another call may have just replaced it, so look again
 	case letter.Extension == 0 || job.LifeLeft > letter.Extension:
-		return false, nil
+		return *job, nil
+	default:
+		isDeleted, err = e.deleteDeadLetter(inTx, c.Key, job.Fence, note.Record.Fence)
+	}
+	if err != nil {
+		return *job, c.Reporter.Error(StoreProblem(ctx, err))
 	}
 
-	// The fences protect a job that was resent or replaced in the meantime.
-	forget := driver.ResolveParams{Key: key, Fence: job.Fence, From: driver.StateCompleted, Action: driver.ResolveForget, Format: RecordFormat}
-	if res, err := Resolve(ctx, e.fullDriver, forget); err != nil || !res.Applied {
-		return true, err
+	_, record, err := e.Schedule(ctx, c, isSameRequest)
+	// A driver may delete outside the transaction, whose snapshot then still has the dead letter.
+	if err == nil && isDeleted && record.Decision == driver.DecisionCompleted && record.Fence == job.Fence {
+		err = c.Reporter.Error(&Problem{Reason: StoreFailed, Detail: "the job's key just became free, so run the transaction again"})
 	}
-	forget.Key, forget.Fence = LastFailureKey(key), note.Record.Fence
-	_, err = Resolve(ctx, e.fullDriver, forget)
+	return record, err
+}
+
+// deleteDeadLetter uses the fences to leave alone a job that was resent or replaced in the meantime.
+func (e *Engine) deleteDeadLetter(ctx context.Context, key driver.Key, jobFence, noteFence int64) (isDeleted bool, _ error) {
+	forget := driver.ResolveParams{Key: key, Fence: jobFence, From: driver.StateCompleted, Action: driver.ResolveForget, Format: RecordFormat}
+	if res, err := Resolve(ctx, e.fullDriver, forget); err != nil || !res.Applied {
+		return false, err
+	}
+	forget.Key, forget.Fence = LastFailureKey(key), noteFence
+	_, err := Resolve(ctx, e.fullDriver, forget)
 	return true, err
 }

@@ -127,7 +127,11 @@ func TestForgettingOrCorrectingANestedOutcomeStillCounts(t *testing.T) {
 		time.Sleep(3 * day)
 		m.wantReceipt("8", errWarehouseDown, "receipt 4")
 
-		testenv.Must(t, m.cards.Correct(t.Context(), "ann", idem.Succeeded("the real receipt"), idem.WithRetention(30*day)))
+		lasting, err := m.cards.With(idem.WithRetention(30 * day))
+		testenv.Must(t, err)
+		seen, _, err := lasting.Inspect(t.Context(), "ann")
+		testenv.Must(t, err)
+		testenv.Must(t, lasting.Correct(t.Context(), "ann", idem.Succeeded("the real receipt"), idem.IfUnchanged(seen)))
 		time.Sleep(3 * day)
 		m.wantReceipt("8", nil, "the real receipt")
 	})

@@ -242,6 +242,7 @@ func TestDriverThatPanicsLeaksNoSlot(t *testing.T) {
 			}()
 		}
 		store.Set(&store.CompleteHook, nil)
+		testenv.Must(t, events.op.Drain(t.Context()))
 		wantRestedGate(t, events.op, store)
 	})
 }

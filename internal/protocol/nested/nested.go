@@ -42,14 +42,36 @@ const layoutName = "nested outcome, version 1"
 
 var errUnreadable = errors.New("the enclosing call's copy of this call's outcome is malformed")
 
-// Remember stores c for the nested key, unless there's a copy already.
-func (m Memory) Remember(ctx context.Context, nested driver.Key, c *Copy) error {
+// encode returns an envelope whose text is the fingerprint. Its payload is the two times as varints,
+// followed by the outcome.
+func (c *Copy) encode() []byte {
 	data := envelope.AppendHeader(nil, envelope.Value, "", layoutName, string(c.Fingerprint))
 	for _, t := range []time.Time{c.CompletedAt, c.ExpiresAt} {
 		data = binary.AppendVarint(data, t.UnixMicro())
 	}
+	return append(data, c.Outcome...)
+}
+
+func decodeCopy(plain []byte) (Copy, error) {
+	o, err := envelope.Parse(plain)
+	if err != nil || o.Name != layoutName {
+		return Copy{}, errUnreadable
+	}
+	c := Copy{Fingerprint: []byte(o.Text), Outcome: o.Payload}
+	for _, t := range []*time.Time{&c.CompletedAt, &c.ExpiresAt} {
+		micros, size := binary.Varint(c.Outcome)
+		if size <= 0 {
+			return Copy{}, errUnreadable
+		}
+		*t, c.Outcome = time.UnixMicro(micros).UTC(), c.Outcome[size:]
+	}
+	return c, nil
+}
+
+// Remember stores c for the nested key, unless there's a copy already.
+func (m Memory) Remember(ctx context.Context, nested driver.Key, c *Copy) error {
 	key := m.keyOfCopy(nested)
-	stored, err := m.Format.Seal(key, append(data, c.Outcome...))
+	stored, err := m.Format.Seal(key, c.encode())
 	if err == nil {
 		m.Run.WriteStepNote(ctx, key, steprecord.NestedOutcomeName, stored)
 	}
@@ -68,18 +90,8 @@ func (m Memory) Recall(ctx context.Context, nested driver.Key) (c Copy, found bo
 	if err != nil {
 		return c, false, err
 	}
-	o, err := envelope.Parse(plain)
-	if err != nil || o.Name != layoutName {
-		return c, false, errUnreadable
-	}
-
-	c = Copy{Fingerprint: []byte(o.Text), Outcome: o.Payload}
-	for _, t := range []*time.Time{&c.CompletedAt, &c.ExpiresAt} {
-		micros, size := binary.Varint(c.Outcome)
-		if size <= 0 {
-			return c, false, errUnreadable
-		}
-		*t, c.Outcome = time.UnixMicro(micros).UTC(), c.Outcome[size:]
+	if c, err = decodeCopy(plain); err != nil {
+		return c, false, err
 	}
 	now := time.UnixMicro(m.Run.Generation).Add(m.Run.KeyAge())
 	return c, now.Add(driver.FenceMemory).After(c.ExpiresAt), nil

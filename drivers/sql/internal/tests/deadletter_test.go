@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/storeclock"
 	"github.com/idem-go/idem/internal/testenv/suites/weekend"
@@ -17,7 +17,8 @@ func TestDeadLetterIsReplacedOnlyIfTheTransactionCommits(t *testing.T) {
 		t.Helper()
 		var clocks storeclock.Clocks
 		var log testenv.Log
-		b := s.withClock(t, &clocks).open(t, idemsql.WithLogger(log.Logger()))
+		b := s.withClock(t, &clocks).open(t)
+		traits.Of(b.Store).Log.Adopt(log.Logger())
 		weekend.Store{Driver: b.Store, Advance: func(d time.Duration) { clocks.Advance(t, d) }, InTransaction: true, KeepsRollback: true}.Check(t)
 
 		if got := log.Lines(slog.LevelWarn.String(), "snapshot"); len(got) > 0 {

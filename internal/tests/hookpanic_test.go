@@ -80,6 +80,7 @@ func TestPanicInAnyRequestOfATransactionFailsOnlyThatCall(t *testing.T) {
 		testenv.Must(t, err)
 		tracer := &buggyTracer{driver: plain.Driver(), dsn: place.DSN}
 		db := sqlx.NewDb(sql.OpenDB(tracer), place.Driver)
+		db.SetMaxOpenConns(2) // fewer than the panics
 		t.Cleanup(func() { _ = errors.Join(plain.Close(), db.Close()) })
 		store, err := idemsql.Open(t.Context(), db, idemsql.WithTable(place.Table), idemsql.WithoutPreparedStatements(), idemsql.WithSweep(0))
 		testenv.Must(t, err)
