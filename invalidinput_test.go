@@ -116,3 +116,17 @@ func TestInputIsNeverInvalidOnceItsCallBeganUnderAFormerKey(t *testing.T) {
 		}
 	}
 }
+
+func BenchmarkRefusing100MB(b *testing.B) {
+	op := stores.Operation(b, "payments", stores.Memory(b), idem.AtLeastOnce)
+	send, err := idem.Wrap(op, "transfer", idem.KeyOf(func(t transfer) string { return t.ID }),
+		func(context.Context, transfer) (bool, error) { return true, nil }, idem.UntilDone(), idem.WithInputFingerprint("ID", "Memo"))
+	testenv.Must(b, err)
+	huge := transfer{ID: "t-1", Memo: strings.Repeat("x", 100e6)}
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := send(b.Context(), huge); !errors.Is(err, idem.ErrInvalidInput) {
+			b.Fatalf("got %v, want ErrInvalidInput", err)
+		}
+	}
+}

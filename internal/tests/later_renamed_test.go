@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/core"
@@ -49,6 +51,12 @@ func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
 		}
 		if want := map[string]int{"send": 0, "publish": 2, "charge": 1}; !maps.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
+		}
+
+		for overdue, want := range map[time.Duration][]string{-time.Second: {"publish"}, time.Hour: nil} {
+			if got, err := core.Of(renamed).StrandedHandlers(t.Context(), overdue); err != nil || !slices.Equal(got, want) {
+				t.Errorf("jobs overdue by %v: got the missing handlers %q and %v, want %q", overdue, got, err, want)
+			}
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package tests_test
+package hookpanics_test
 
 import (
 	"context"
