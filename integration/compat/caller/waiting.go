@@ -21,10 +21,18 @@ func workThatWaits(ctx context.Context, p *play) string {
 	return fmt.Sprintf("%s; %s; %s", deadLetterKeptForAMonth(ctx, p), orderWithANestedCharge(ctx, p), payoutReleasedLate(ctx, p))
 }
 
+// chargeIfRepeated stands for an effect besides the one that a scenario's first play counts.
+func (p *play) chargeIfRepeated(ctx context.Context) (string, error) {
+	if p.first {
+		return "done", nil
+	}
+	return p.charge(ctx)
+}
+
 func deadLetterKeptForAMonth(ctx context.Context, p *play) string {
 	op := p.operation(idem.AtLeastOnce)
 	announce := value(idem.Later(op, "announce", eventID, func(ctx context.Context, _ event) error {
-		value(p.charge(ctx))
+		value(p.chargeIfRepeated(ctx))
 		return idem.Permanent(errRefused)
 	}, idem.WithInputFingerprint()))
 	check(errors.Join(announce(ctx, event{p.key, 700}), op.Drain(ctx)))
@@ -41,7 +49,7 @@ func orderWithANestedCharge(ctx context.Context, p *play) string {
 	var receipt string
 	answer := describe(idem.Execute(ctx, p.key, func(ctx context.Context) (_ string, err error) {
 		if p.store.Capabilities().Guarantees.Has(idem.ExactlyOnce) {
-			value(idem.StepOn(ctx, newOperation("ledger", p.store, idem.ExactlyOnce), "reserve", p.charge))
+			value(idem.StepOn(ctx, newOperation("ledger", p.store, idem.ExactlyOnce), "reserve", p.chargeIfRepeated))
 		}
 		if receipt, err = idem.Execute(ctx, p.key, p.charge, idem.On(cards)); p.first {
 			return "", errors.New("the warehouse is down")
