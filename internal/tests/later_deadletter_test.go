@@ -131,3 +131,20 @@ func TestJobThatANestedCallWouldTakeOutOfItsTransactionIsRefused(t *testing.T) {
 	o.want(t, "on purpose")
 	elsewhere.want(t, "on another store")
 }
+
+func TestNestedCallMayEnqueueAJobOnceTheTransactionInItsContextHasEnded(t *testing.T) {
+	t.Parallel()
+	store := allstores.Open(t, testenv.Postgres)
+	orders, cards := operationOn(t, store, idem.ExactlyOnce), stores.Operation(t, "cards", store, idem.AtLeastOnce)
+	o := newOutbox(t, store)
+
+	var charge func() error
+	testenv.Must(t, idem.Do(t.Context(), "7", func(ctx context.Context) error {
+		charge = func() error {
+			return idem.Do(context.WithoutCancel(ctx), "7", func(ctx context.Context) error { return o.publish(ctx, "charged") }, idem.On(cards))
+		}
+		return o.publish(ctx, "ordered")
+	}, idem.On(orders)))
+	testenv.Must(t, charge())
+	o.want(t, "charged", "ordered")
+}
