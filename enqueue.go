@@ -36,7 +36,7 @@ func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *re
 		return err
 	}
 
-	if _, isNested := outerMemory(ctx); isNested {
+	if _, isNested := w.op.outerMemory(ctx); isNested {
 		return w.enqueueUnlessRemembered(ctx, jobs, ins, starts)
 	}
 	return w.storeAndStart(ctx, jobs, ins, starts)
@@ -50,7 +50,7 @@ func (w *wrappedFunc[In, Out]) enqueueUnlessRemembered(ctx context.Context, jobs
 		return err
 	}
 	err := w.storeAndStart(ctx, jobs, ins, starts)
-	if m, ok := memoryThatOutlasts(ctx, first.settings); ok && err == nil {
+	if m, ok := first.memoryThatOutlasts(ctx); ok && err == nil {
 		first.remember(ctx, m, key, &nested.Copy{CompletedAt: time.Now()}, DefaultRetention)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
+	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/protocol/nested"
 )
 
@@ -19,28 +20,37 @@ import (
 
 // outerMemory returns the memory of the call around ctx. ok is false if it has none, or if a
 // transaction could still undo the nested call.
-func outerMemory(ctx context.Context) (m nested.Memory, ok bool) {
-	run := engine.FromContext(ctx)
-	if run == nil || !run.CanKeepStepNotes() || run.Ended() || ctx.Value(driver.TransactionKey{}) != nil {
+func (op *Operation) outerMemory(ctx context.Context) (m nested.Memory, ok bool) {
+	m, ok = memoryOf(engine.FromContext(ctx))
+	return m, ok && !op.engine.SeesTransaction(ctx)
+}
+
+// memoryOf returns false if run is nil or has no memory.
+func memoryOf(run *engine.Run) (m nested.Memory, ok bool) {
+	if run == nil || !run.CanKeepStepNotes() || run.Ended() {
 		return m, false
 	}
 	return nested.Memory{Run: run, Format: &callOfRun(run).op.outcomeFormat}, true
 }
 
-// memoryThatOutlasts returns the memory of the call around ctx if that call can run again after an
-// outcome with these settings has expired.
-func memoryThatOutlasts(ctx context.Context, s *settings) (m nested.Memory, ok bool) {
+// memoryThatOutlasts returns the memory of the call around ctx if that call can run again after c's
+// outcome has expired.
+func (c *call) memoryThatOutlasts(ctx context.Context) (m nested.Memory, ok bool) {
+	s := c.settings
 	if s.hasRetention || s.Tombstone > 0 || s.Retention != DefaultRetention {
 		return m, false
 	}
-	m, ok = outerMemory(ctx)
+	if m, ok = c.op.outerMemory(ctx); !ok {
+		return m, false
+	}
+	waitsUntilSettled := m.Run.Resumable || m.Run.Settings.ForbidsReruns()
 	// Each retry extends a key, so one that has been failing for a while can outlast anything.
-	return m, ok && (m.Run.Resumable || m.Run.Settings.HalfDoneRetention() > s.Retention || m.Run.KeyAge() > time.Hour)
+	return m, waitsUntilSettled || m.Run.Settings.HalfDoneRetention() > s.Retention || m.Run.KeyAge() > time.Hour
 }
 
 // recallFromOuterRun returns the enclosing key's copy of a nested outcome that may have expired.
 func (c *call) recallFromOuterRun(ctx context.Context, key driver.Key) (kept nested.Copy, found bool, err error) {
-	m, ok := outerMemory(ctx)
+	m, ok := c.op.outerMemory(ctx)
 	if !ok || m.Run.Attempt < 2 || m.Run.KeyAge() < DefaultRetention-time.Hour {
 		return kept, false, nil
 	}
@@ -69,12 +79,23 @@ func (c *call) executeUnlessRemembered(ctx context.Context, w anyTask) (Info, en
 	if info.Replayed {
 		c.renewForOuterRun(ctx, key, &a.Record)
 	}
-	if r := &a.Record; err == nil && a.Recorded && len(r.Outcome) > 0 {
-		if m, ok := memoryThatOutlasts(ctx, c.settings); ok && hasDefaultLife(r) {
-			c.remember(ctx, m, key, &nested.Copy{Fingerprint: r.Fingerprint, Outcome: r.Outcome, CompletedAt: r.CompletedAt}, r.LifeLeft)
-		}
+	m, outlasts := c.memoryThatOutlasts(ctx)
+	switch r := &a.Record; {
+	case !outlasts:
+	case err == nil && a.Recorded && len(r.Outcome) > 0 && hasDefaultLife(r):
+		c.remember(ctx, m, key, &nested.Copy{Fingerprint: r.Fingerprint, Outcome: r.Outcome, CompletedAt: r.CompletedAt}, r.LifeLeft)
+	// Any earlier success was forgotten or corrected.
+	case m.Run.Attempt > 1 && (info.Ran || info.Replayed && c.isStoredFailure(r.Outcome)):
+		m.Discard(ctx, key)
 	}
 	return info, a, err
+}
+
+// isStoredFailure is false for a success that can't be replayed, and for an unreadable outcome.
+func (c *call) isStoredFailure(stored []byte) bool {
+	plain, _ := c.op.outcomeFormat.Open(c.engineCall.Key, stored)
+	o, err := envelope.Parse(plain)
+	return err == nil && o.Kind == envelope.Failure
 }
 
 // hasDefaultLife is false if Attempt.Retain chose another retention. FenceMemory allows for skewed clocks.
@@ -109,15 +130,15 @@ func (c *call) replayCopy(ctx context.Context, w anyTask, kept *nested.Copy) (In
 	return info, engine.Answer{Record: record, Recorded: true}, c.resultFromRecord(ctx, w, c.engineCall.Key, &record)
 }
 
-// forgetInOuterRun lets a function that undid a nested call, and forgot its key, make it again in any
-// later run.
-func forgetInOuterRun(ctx context.Context, key driver.Key) error {
-	m, ok := outerMemory(ctx)
-	if !ok {
-		return nil
-	}
-	if err := m.Forget(ctx, key); err != nil {
-		return callOfRun(m.Run).Error(engine.StoreProblem(ctx, err))
+// forgetInOuterRuns lets a function that undid a nested call, and forgot its key, make it again in any
+// later run. The undoing may be a nested call or a transaction itself, so it covers every call around ctx.
+func forgetInOuterRuns(ctx context.Context, key driver.Key) error {
+	for run := engine.FromContext(ctx); run != nil; run = engine.FromContext(run.Parent) {
+		if m, ok := memoryOf(run); ok {
+			if err := m.Forget(ctx, key); err != nil {
+				return callOfRun(run).Error(engine.StoreProblem(ctx, err))
+			}
+		}
 	}
 	return nil
 }

@@ -23,9 +23,9 @@ func (r *Run) CanKeepStepNotes() bool {
 // lock that the write needs, so a slower one continues in the background.
 const stepNoteWait = 100 * time.Millisecond
 
-// WriteStepNote stores a step note unless it exists, and keeps r's key for as long as one with a
-// finished step. A failure is only reported.
-func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName string, stored []byte) {
+// WriteStepNote stores a step note unless it exists and isCurrent accepts it, and keeps r's key for as
+// long as one with a finished step. A failure is only reported.
+func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName string, stored []byte, isCurrent func(stored []byte) bool) {
 	if r.updateIfRunning(func() { r.state.retryGap = max(r.state.retryGap, r.Settings.HalfDoneRetention()) }) != nil {
 		return
 	}
@@ -38,12 +38,34 @@ func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName stri
 		Key: key, Token: claim.Token, To: driver.StateCompleted, Outcome: stored, Retention: Sum(StepLife, r.Settings.MaxLease),
 		Step: &driver.StepOf{Key: r.Key, Generation: r.Generation, Name: listedName}, Format: RecordFormat,
 	}
-	failed := Notice{Kind: NoticeNotRecorded, Fence: r.Fence, Attempt: r.Attempt}
+	const failure = "could not remember a nested call's outcome, so a retry after a day may repeat that call"
+	r.changeStepNote(ctx, failure, func(ctx context.Context) error {
+		res, err := e.timeLimited.Claim(ctx, claim)
+		if err == nil && res.Decision == driver.DecisionCompleted && !isCurrent(res.Outcome) {
+			if err = r.DeleteStepNote(ctx, key); err == nil {
+				res, err = e.timeLimited.Claim(ctx, claim)
+			}
+		}
+		if err == nil && res.Decision == driver.DecisionClaimed {
+			_, err = e.timeLimited.Complete(ctx, completion)
+		}
+		return err
+	})
+}
+
+// DiscardStepNote is [Run.DeleteStepNote] for a function that can't wait. A failure is only reported.
+func (r *Run) DiscardStepNote(ctx context.Context, key driver.Key) {
+	const failure = "could not delete a nested call's earlier outcome, so a retry after a day may receive it"
+	r.changeStepNote(ctx, failure, func(ctx context.Context) error { return r.DeleteStepNote(ctx, key) })
+}
+
+// changeStepNote waits up to stepNoteWait for change, and reports its error after the text failure.
+func (r *Run) changeStepNote(ctx context.Context, failure string, change func(context.Context) error) {
 	ctx = context.WithoutCancel(ctx)
+	send := func(ctx context.Context, none struct{}) (struct{}, error) { return none, change(ctx) }
 	write := func() {
-		if _, err := request.Send(ctx, nil, request.Background, e.completeIfFree(claim), completion, nil); err != nil {
-			failed.Err = fmt.Errorf("could not remember a nested call's outcome, so a retry after a day may repeat that call: %w", err)
-			r.Reporter.Notify(ctx, failed)
+		if _, err := request.Send(ctx, nil, request.Background, send, struct{}{}, nil); err != nil {
+			r.Reporter.Notify(ctx, Notice{Kind: NoticeNotRecorded, Fence: r.Fence, Attempt: r.Attempt, Err: fmt.Errorf("%s: %w", failure, err)})
 		}
 	}
 	if SimulationOf(ctx) != nil { // idemtest needs a repeatable order
@@ -51,22 +73,13 @@ func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName stri
 		return
 	}
 
-	written, done := make(chan struct{}), e.Track()
+	written, done := make(chan struct{}), r.engine.Track()
 	go func() {
 		defer done()
 		defer close(written)
 		write()
 	}()
 	wait.For(ctx, written, stepNoteWait)
-}
-
-func (e *Engine) completeIfFree(claim driver.ClaimParams) func(context.Context, driver.CompleteParams) (driver.CompleteResult, error) {
-	return func(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
-		if res, err := e.timeLimited.Claim(ctx, claim); err != nil || res.Decision != driver.DecisionClaimed {
-			return driver.CompleteResult{}, err
-		}
-		return e.timeLimited.Complete(ctx, p)
-	}
 }
 
 // ReadStepNote returns nil if there's no such note.

@@ -182,3 +182,117 @@ func TestLateRetryDoesNotEnqueueAJobThatFinishedAndExpired(t *testing.T) {
 		o.want(t, "digest", "digest")
 	})
 }
+
+func TestLateRetryReceivesTheNestedOutcomeThatTheLatestRunSaw(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
+		m := newMonthlyOrders(t, store)
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		testenv.Must(t, m.cards.Forget(t.Context(), "ann"))
+		m.wantReceipt("7", errWarehouseDown, "receipt 2")
+		time.Sleep(3 * day)
+		m.wantReceipt("7", nil, "receipt 2")
+
+		m.wantReceipt("8", errWarehouseDown, "receipt 3")
+		seen, _, err := m.cards.Inspect(t.Context(), "ann")
+		testenv.Must(t, err)
+		testenv.Must(t, m.cards.Correct(t.Context(), "ann", idem.Succeeded("the real receipt"), idem.IfUnchanged(seen)))
+		m.wantReceipt("8", errWarehouseDown, "the real receipt")
+		time.Sleep(3 * day)
+		m.wantReceipt("8", nil, "the real receipt")
+	})
+}
+
+func TestLateRetryRepeatsANestedCallThatWasForgottenAndThenFailed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonthlyOrders(t, stores.Memory(t))
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		testenv.Must(t, m.cards.Forget(t.Context(), "ann"))
+		_ = idem.Do(t.Context(), "7", func(ctx context.Context) error {
+			return idem.Do(ctx, "ann", func(context.Context) error { return errors.New("the bank is down") }, idem.On(m.cards))
+		}, idem.On(m.orders))
+		time.Sleep(3 * day)
+		m.wantReceipt("7", nil, "receipt 2")
+	})
+}
+
+func TestForgettingANestedOutcomeCountsInsideAnotherCallOrATransaction(t *testing.T) {
+	t.Parallel()
+	for name, around := range map[string]func(*monthlyOrders, context.Context, func(context.Context) error) error{
+		"another call": func(m *monthlyOrders, ctx context.Context, undo func(context.Context) error) error {
+			return idem.Do(ctx, "void", undo, idem.On(m.cards))
+		},
+		"a transaction": func(_ *monthlyOrders, ctx context.Context, undo func(context.Context) error) error {
+			return undo(context.WithValue(ctx, driver.TransactionKey{}, "another store's"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				m := newMonthlyOrders(t, stores.Memory(t))
+				_, _ = m.place("7", 500, func(ctx context.Context) error {
+					testenv.Must(t, around(m, ctx, func(ctx context.Context) error { return m.cards.Forget(ctx, "ann") }))
+					return errWarehouseDown
+				})
+				time.Sleep(3 * day)
+				m.wantReceipt("7", nil, "receipt 2")
+			})
+		})
+	}
+}
+
+// An unknown outcome never expires, whatever the retention.
+func TestRunThatAnOperatorAllowsDaysLaterReceivesTheNestedResult(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]idem.OperationOption{
+		"a rerun window": idem.WithRerunWindow(time.Hour),
+		"PolicyHold":     idem.WithFailurePolicy(idem.PolicyHold),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				store := stores.Memory(t)
+				m := newMonthlyOrders(t, store)
+				m.orders = stores.Operation(t, "orders", store, idem.AtLeastOnce, option)
+				_, _ = m.place("7", 500, func(context.Context) error { return errWarehouseDown })
+				time.Sleep(3 * day)
+				testenv.Must(t, m.orders.Resolve(t.Context(), "7", idem.NotRun()))
+				m.wantReceipt("7", nil, "receipt 1")
+			})
+		})
+	}
+}
+
+func TestLateRetryDoesNotReceiveANestedSuccessThatWasCorrectedToAFailure(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonthlyOrders(t, stores.Memory(t))
+		m.wantReceipt("7", errWarehouseDown, "receipt 1")
+		seen, _, err := m.cards.Inspect(t.Context(), "ann")
+		testenv.Must(t, err)
+		testenv.Must(t, m.cards.Correct(t.Context(), "ann", idem.Failed(idem.Permanent(errors.New("voided"))), idem.IfUnchanged(seen)))
+		_ = idem.Do(t.Context(), "7", func(ctx context.Context) error {
+			_, err := idem.Execute(ctx, "ann", func(context.Context) (string, error) { return "", nil }, idem.On(m.cards))
+			return idem.Transient(err)
+		}, idem.On(m.orders))
+		time.Sleep(3 * day)
+		m.wantReceipt("7", nil, "receipt 2")
+	})
+}
+
+func TestLateRetryDoesNotRepeatANestedCallWhoseResultWasTooLargeToStore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonthlyOrders(t, stores.Memory(t))
+		m.deploy(stores.Memory(t), idem.WithMaxResultSize(1))
+		for _, pause := range []time.Duration{0, time.Minute, 3 * day} {
+			time.Sleep(pause)
+			_, _ = m.place("7", 500, func(context.Context) error { return errWarehouseDown })
+		}
+		if m.charges != 1 {
+			t.Errorf("got %d charges, want 1", m.charges)
+		}
+	})
+}

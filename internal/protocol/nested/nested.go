@@ -7,6 +7,7 @@
 package nested
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -68,14 +69,27 @@ func decodeCopy(plain []byte) (Copy, error) {
 	return c, nil
 }
 
-// Remember stores c for the nested key, unless there's a copy already.
+// Remember stores c for the nested key. It replaces the copy of another outcome, since that one was
+// forgotten or corrected.
 func (m Memory) Remember(ctx context.Context, nested driver.Key, c *Copy) error {
 	key := m.keyOfCopy(nested)
 	stored, err := m.Format.Seal(key, c.encode())
-	if err == nil {
-		m.Run.WriteStepNote(ctx, key, steprecord.NestedOutcomeName, stored)
+	if err != nil {
+		return err
 	}
-	return err
+	m.Run.WriteStepNote(ctx, key, steprecord.NestedOutcomeName, stored, func(existing []byte) bool {
+		earlier, err := m.open(key, existing)
+		return err == nil && bytes.Equal(earlier.Outcome, c.Outcome) && bytes.Equal(earlier.Fingerprint, c.Fingerprint)
+	})
+	return nil
+}
+
+func (m Memory) open(key driver.Key, stored []byte) (Copy, error) {
+	plain, err := m.Format.Open(key, stored)
+	if err != nil {
+		return Copy{}, err
+	}
+	return decodeCopy(plain)
 }
 
 // Recall returns the nested key's copy once the original may have expired. Until then, only the original
@@ -86,11 +100,7 @@ func (m Memory) Recall(ctx context.Context, nested driver.Key) (c Copy, found bo
 	if stored == nil {
 		return c, false, err
 	}
-	plain, err := m.Format.Open(key, stored)
-	if err != nil {
-		return c, false, err
-	}
-	if c, err = decodeCopy(plain); err != nil {
+	if c, err = m.open(key, stored); err != nil {
 		return c, false, err
 	}
 	now := time.UnixMicro(m.Run.Generation).Add(m.Run.KeyAge())
@@ -100,6 +110,11 @@ func (m Memory) Recall(ctx context.Context, nested driver.Key) (c Copy, found bo
 // Forget deletes the nested key's copy, if there is one.
 func (m Memory) Forget(ctx context.Context, nested driver.Key) error {
 	return m.Run.DeleteStepNote(ctx, m.keyOfCopy(nested))
+}
+
+// Discard is like [Memory.Forget], but waits only briefly, and reports a failure instead of returning it.
+func (m Memory) Discard(ctx context.Context, nested driver.Key) {
+	m.Run.DiscardStepNote(ctx, m.keyOfCopy(nested))
 }
 
 // keyOfCopy has a step's scope, so that listings skip it, but an ID that no one takes for a step's.
