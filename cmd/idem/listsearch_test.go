@@ -27,7 +27,8 @@ func TestSearchForAKeyShowsMoreMatchesThanTheDefaultLimit(t *testing.T) {
 func TestDeadlinesAndStepKeysAreListedUnderTheirHeadings(t *testing.T) {
 	t.Parallel()
 	address := newFile(t)
-	op := windowedOperation(t, address, "payments")
+	op, err := idem.New("payments", open(t, address), idem.AtMostOnce, idem.WithRetention(chargeRetention))
+	testenv.Must(t, err)
 	attempt(t, op, "paid", nil)
 	abandon(t, op, "charged")
 

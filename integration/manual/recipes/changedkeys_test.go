@@ -131,10 +131,10 @@ func TestFormerKeyProtectsEveryOrderThatStillHasARecord(t *testing.T) {
 	expectHarm(t, nil, harm{"charged again": "timed-out"}, map[string]deployment{
 		"Execute becomes Wrap": {executing(), wrapping("pay", orderAsKey, formerScopes())},
 		"a renamed function":   {wrapping("charge", orderAsKey), wrapping("pay", orderAsKey, formerScopes("charge"))},
-		"a renamed River kind": {workingOnRiver("charge"), workingOnRiver("pay", wasACharge)},
 	})
 	expectNoHarm(t, map[string]deployment{
 		"a renamed route":       {serving("/charges", nil, asAnn), serving("/pay", formerScopes("POST /charges", "ann"), asAnn)},
+		"a renamed River kind":  {workingOnRiver("charge"), workingOnRiver("pay", wasACharge)},
 		"a new principal":       {serving("/pay", nil, idemhttp.WithoutPrincipal()), serving("/pay", formerScopes("POST /pay"), asAnn)},
 		"a new scope":           {executing(teaFingerprint), executing(teaFingerprint, idem.WithScope("acme"), formerScopes())},
 		"WithOuterScope":        {executing(teaFingerprint), nestedInARequest(executing(teaFingerprint, idem.WithOuterScope(), formerScopes()))},

@@ -3,10 +3,13 @@ package tests_test
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -63,5 +66,36 @@ func TestJobsThatNeedTwoConnectionsNeverFillTheirPool(t *testing.T) {
 				t.Errorf("got %d runs and %d charges, want %d of each", runs.Load(), finished.Load(), 2*jobsPerOperation)
 			}
 		})
+	}
+}
+
+// BenchmarkOutbox shows what the pool's budget costs jobs that only wait 50 ms for a broker.
+func BenchmarkOutbox(b *testing.B) {
+	const jobs = 500
+	for _, size := range []int{4, 20} {
+		for name, opts := range map[string][]idem.OperationOption{"default": nil, "WithConcurrentJobs(64)": {idem.WithConcurrentJobs(64)}} {
+			b.Run("pool of "+strconv.Itoa(size)+"/"+name, func(b *testing.B) {
+				store := servers["postgres"].open(b)
+				store.db.SetMaxOpenConns(size)
+				store.db.SetMaxIdleConns(size)
+				op := stores.Operation(b, "events", store.Store, idem.AtLeastOnce, append(opts, idem.WithLogger(slog.New(slog.DiscardHandler)))...)
+				orders := stores.Operation(b, "orders", store.Store, idem.ExactlyOnce)
+				send, err := idem.LaterBatch(op, "send", idem.KeyOf(strings.Clone), func(context.Context, string) error {
+					time.Sleep(50 * time.Millisecond)
+					return nil
+				})
+				testenv.Must(b, err)
+
+				events := make([]string, jobs)
+				for b.Loop() {
+					for i := range events {
+						events[i] = newID()
+					}
+					testenv.Must(b, idem.Do(b.Context(), newID(), func(ctx context.Context) error { return send(ctx, events) }, idem.On(orders)))
+					testenv.Must(b, op.Drain(b.Context()))
+				}
+				b.ReportMetric(float64(b.N*jobs)/b.Elapsed().Seconds(), "jobs/s")
+			})
+		}
 	}
 }
