@@ -18,6 +18,9 @@ import (
 	"github.com/idem-go/idem/internal/protocol/resume"
 )
 
+const jobInNestedCallText = "it was enqueued in a nested AtLeastOnce or AtMostOnce call, so like that call, it takes effect even if the " +
+	"enclosing transaction rolls back; enqueue it after that call returns, or if you intend this, pass that call driver.HideTransactions(ctx)"
+
 // enqueue stores a job for each input, and has starts run the new ones after the commit.
 func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *resume.JobQueue) (err error) {
 	if err := checkHiddenTransaction(ctx); err != nil || len(ins) == 0 {
@@ -36,6 +39,9 @@ func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *re
 		return err
 	}
 
+	if w.op.engine.JobEscapesTransaction(ctx) {
+		jobs[0].logOnce(ctx, "a job does not wait for the transaction", jobInNestedCallText)
+	}
 	if _, isNested := w.op.outerMemory(ctx); isNested {
 		return w.enqueueUnlessRemembered(ctx, jobs, ins, starts)
 	}

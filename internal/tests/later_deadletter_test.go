@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strconv"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,34 +108,41 @@ func TestFullMemoryStoreKeepsDeadLettersInUpToHalfOfItsRecords(t *testing.T) {
 	}
 }
 
-func TestJobThatANestedCallWouldTakeOutOfItsTransactionIsRefused(t *testing.T) {
+// Refusing the job would fail a call that already charged the card.
+func TestJobThatANestedCallTakesOutOfItsTransactionRunsWithAWarning(t *testing.T) {
 	t.Parallel()
 	store := allstores.Open(t, testenv.Postgres)
 	orders, cards := operationOn(t, store, idem.ExactlyOnce), stores.Operation(t, "cards", stores.Memory(t), idem.AtLeastOnce)
-	o, elsewhere := newOutbox(t, store), newOutbox(t, stores.Memory(t))
-	nest := func(key string, hide func(context.Context) context.Context, box *outbox) error {
-		return idem.Do(t.Context(), key, func(ctx context.Context) error {
-			return idem.Do(hide(ctx), key, func(ctx context.Context) error {
-				return testenv.ErrorOf(idem.Step(ctx, "announce", func(ctx context.Context) (bool, error) { return true, box.publish(ctx, key) }))
-			}, idem.On(cards))
-		}, idem.On(orders))
-	}
 	unchanged := func(ctx context.Context) context.Context { return ctx }
+	for name, c := range map[string]struct {
+		pass     func(context.Context) context.Context
+		jobStore driver.Driver
+		warnings int
+	}{
+		"by mistake":       {unchanged, store, 1},
+		"on purpose":       {driver.HideTransactions, store, 0},
+		"on another store": {unchanged, stores.Memory(t), 0},
+	} {
+		var log testenv.Log
+		o := newOutbox(t, c.jobStore, idem.WithLogger(log.Logger()))
+		announce := func(ctx context.Context) (bool, error) { return true, o.publish(ctx, name) }
+		testenv.Must(t, idem.Do(t.Context(), name, func(ctx context.Context) error {
+			return idem.Do(c.pass(ctx), name, func(ctx context.Context) error { return testenv.ErrorOf(idem.Step(ctx, "announce", announce)) }, idem.On(cards))
+		}, idem.On(orders)))
 
-	if err := nest("by mistake", unchanged, o); !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), "HideTransactions") {
-		t.Errorf("got %v, want ErrConfig with a remedy", err)
+		o.want(t, name)
+		if got := log.Lines("WARN", "HideTransactions"); len(got) != c.warnings {
+			t.Errorf("%s: got the warnings %q, want %d", name, got, c.warnings)
+		}
 	}
-	testenv.Must(t, nest("on purpose", driver.HideTransactions, o))
-	testenv.Must(t, nest("on another store", unchanged, elsewhere))
-	o.want(t, "on purpose")
-	elsewhere.want(t, "on another store")
 }
 
 func TestNestedCallMayEnqueueAJobOnceTheTransactionInItsContextHasEnded(t *testing.T) {
 	t.Parallel()
 	store := allstores.Open(t, testenv.Postgres)
 	orders, cards := operationOn(t, store, idem.ExactlyOnce), stores.Operation(t, "cards", store, idem.AtLeastOnce)
-	o := newOutbox(t, store)
+	var log testenv.Log
+	o := newOutbox(t, store, idem.WithLogger(log.Logger()))
 
 	var charge func() error
 	testenv.Must(t, idem.Do(t.Context(), "7", func(ctx context.Context) error {
@@ -147,4 +153,7 @@ func TestNestedCallMayEnqueueAJobOnceTheTransactionInItsContextHasEnded(t *testi
 	}, idem.On(orders)))
 	testenv.Must(t, charge())
 	o.want(t, "charged", "ordered")
+	if got := log.Lines("WARN", "HideTransactions"); len(got) > 0 {
+		t.Errorf("got %q, want no warning", got)
+	}
 }
