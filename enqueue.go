@@ -51,13 +51,14 @@ func (w *wrappedFunc[In, Out]) enqueue(ctx context.Context, ins []In, starts *re
 // enqueueUnlessRemembered keeps a late retry of the enclosing call from repeating jobs that have since
 // finished and expired.
 func (w *wrappedFunc[In, Out]) enqueueUnlessRemembered(ctx context.Context, jobs []*newJob[Out], ins []In, starts *resume.JobQueue) error {
-	first, key := jobs[0], keyOfJobs(jobs)
-	if _, found, err := first.recallFromOuterRun(ctx, key); found || err != nil {
+	first := jobs[0]
+	key, fingerprint := identityOfJobs(jobs)
+	if kept, found, err := first.recallFromOuterRun(ctx, key); err != nil || found && driver.SameFingerprint(kept.Fingerprint, fingerprint) {
 		return err
 	}
 	err := w.storeAndStart(ctx, jobs, ins, starts)
 	if m, ok := first.memoryThatOutlasts(ctx); ok && err == nil {
-		first.remember(ctx, m, key, &nested.Copy{CompletedAt: time.Now()}, DefaultRetention)
+		first.remember(ctx, m, key, &nested.Copy{Fingerprint: fingerprint, CompletedAt: time.Now()}, DefaultRetention)
 	}
 	return err
 }

@@ -143,14 +143,18 @@ func forgetInOuterRuns(ctx context.Context, key driver.Key) error {
 	return nil
 }
 
-// keyOfJobs names a batch in the enclosing call's memory. One copy stands for all of its jobs, because
-// a copy of each would undo the point of a batch.
-func keyOfJobs[Out any](jobs []*newJob[Out]) driver.Key {
+// identityOfJobs names a batch in the enclosing call's memory. One copy stands for all of its jobs,
+// because a copy of each would undo the point of a batch. A single job keeps its key, so that Forget
+// finds its copy.
+func identityOfJobs[Out any](jobs []*newJob[Out]) (key driver.Key, fingerprint []byte) {
+	if len(jobs) == 1 {
+		return jobs[0].engineCall.Key, jobs[0].engineCall.Fingerprint
+	}
 	ids := make([]string, len(jobs))
 	for i, job := range jobs {
-		ids[i] = identity.JoinParts(job.engineCall.Key.Scope, job.engineCall.Key.ID, string(job.request.fingerprint))
+		ids[i] = identity.JoinParts(job.engineCall.Key.Scope, job.engineCall.Key.ID, string(job.engineCall.Fingerprint))
 	}
 	slices.Sort(ids)
 	sum := sha256.Sum256([]byte(identity.JoinParts(ids...)))
-	return driver.Key{Scope: identity.LaterScope, ID: hex.EncodeToString(sum[:])}
+	return driver.Key{Scope: identity.LaterScope, ID: hex.EncodeToString(sum[:])}, nil
 }

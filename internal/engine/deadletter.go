@@ -53,7 +53,9 @@ func MayBeExtendedDeadLetter(job *driver.ClaimResult) bool {
 // ReplaceDeadLetter continues [Engine.Schedule], which found the record job. If that's a dead letter
 // that's kept only for operators, it deletes it along with its input, and schedules c in its place.
 // It returns the record that then counts.
-func (e *Engine) ReplaceDeadLetter(ctx context.Context, c *Call, job *driver.ClaimResult, isSameRequest func([]byte) bool) (driver.ClaimResult, error) {
+func (e *Engine) ReplaceDeadLetter(
+	ctx context.Context, c *Call, job *driver.ClaimResult, isSameRequest func(fingerprint []byte) bool,
+) (driver.ClaimResult, error) {
 	inTx := traits.AsPartOfTransaction(ctx)
 	note, err := e.Inspect(inTx, LastFailureKey(c.Key))
 	letter, ok := decodeLastFailure(note.Record.Outcome)

@@ -26,7 +26,7 @@ const stepNoteWait = 100 * time.Millisecond
 // WriteStepNote stores a step note unless it exists and isCurrent accepts it, and keeps r's key for as
 // long as one with a finished step. A failure is only reported.
 func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName string, stored []byte, isCurrent func(stored []byte) bool) {
-	if r.updateIfRunning(func() { r.state.retryGap = max(r.state.retryGap, r.Settings.HalfDoneRetention()) }) != nil {
+	if !r.useStepNote(key) {
 		return
 	}
 	e := r.engine
@@ -51,6 +51,25 @@ func (r *Run) WriteStepNote(ctx context.Context, key driver.Key, listedName stri
 		}
 		return err
 	})
+}
+
+// useStepNote returns false if the run has ended.
+func (r *Run) useStepNote(key driver.Key) bool {
+	return r.updateIfRunning(func() {
+		r.state.retryGap = max(r.state.retryGap, r.Settings.HalfDoneRetention())
+		r.stepNotes = append(r.stepNotes, key)
+	}) == nil
+}
+
+// discardStepNotesIfDone lets a key whose function succeeded without an outcome start afresh, as it
+// does if it guards recurring work. Call it once the run has ended.
+func (r *Run) discardStepNotesIfDone(ctx context.Context, ending Ending) {
+	if ending != Unrecorded {
+		return
+	}
+	for _, key := range r.stepNotes {
+		r.DiscardStepNote(ctx, key)
+	}
 }
 
 // DiscardStepNote is [Run.DeleteStepNote] for a function that can't wait. A failure is only reported.
@@ -88,6 +107,7 @@ func (r *Run) ReadStepNote(ctx context.Context, key driver.Key) ([]byte, error) 
 	if res.Record.State != driver.StateCompleted {
 		return nil, err
 	}
+	r.useStepNote(key)
 	return res.Record.Outcome, err
 }
 

@@ -116,7 +116,8 @@ func (e *Engine) transactRecovering(ctx context.Context, claim driver.ClaimParam
 	var granted driver.ClaimResult
 	var mayHaveCommitted bool
 	res, err := wait.Recovering(func() (driver.TransactResult, error) {
-		return e.transactor.Transact(ctx, driver.TransactParams{Claim: claim}, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
+		p := driver.TransactParams{Claim: claim}
+		return e.transactor.Transact(ctx, p, func(tx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 			completion, err := fn(tx, c)
 			granted, mayHaveCommitted = c, err == nil && !c.Joined
 			return completion, err

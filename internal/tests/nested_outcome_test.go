@@ -296,3 +296,38 @@ func TestLateRetryDoesNotRepeatANestedCallWhoseResultWasTooLargeToStore(t *testi
 		}
 	})
 }
+
+func TestJobThatItsEnclosingFunctionForgotIsEnqueuedByALateRetry(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := stores.Memory(t)
+		m, o := newMonthlyOrders(t, store), newOutbox(t, store)
+		o.failWith(errWarehouseDown)
+		_, _ = m.place("7", 500, func(ctx context.Context) error {
+			testenv.Must(t, errors.Join(o.publish(ctx, "ship"), o.op.Drain(t.Context()), o.op.Forget(ctx, "ship", idem.WithScope("publish"))))
+			return errWarehouseDown
+		})
+
+		o.failWith(nil)
+		time.Sleep(3 * day)
+		testenv.Must(t, testenv.ErrorOf(m.place("7", 500, func(ctx context.Context) error { return o.publish(ctx, "ship") })))
+		o.want(t, "ship")
+	})
+}
+
+func TestFunctionThatSucceedsWithoutAnOutcomeRepeatsItsNestedCallEachWeek(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMonthlyOrders(t, stores.Memory(t))
+		for range 10 {
+			testenv.Must(t, testenv.ErrorOf(m.place("weekly", 500, func(ctx context.Context) error {
+				attempt, _ := idem.FromContext(ctx)
+				return attempt.DoNotRecord()
+			})))
+			time.Sleep(7 * day)
+		}
+		if m.charges != 10 {
+			t.Errorf("got %d charges in ten weeks, want 10", m.charges)
+		}
+	})
+}
