@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestSearchForAKeyShowsMoreMatchesThanTheDefaultLimit(t *testing.T) {

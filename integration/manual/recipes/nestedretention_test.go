@@ -109,7 +109,7 @@ func TestNestedWorkRepeatsOnlyIfAChosenRetentionEndsDuringTheOutage(t *testing.T
 		"default retention":      {nil, nil, 1},
 		"short retention":        {short, short, 11},
 		"long retention":         {long, long, 1},
-		"option added too early": {nil, long, 2}, // which is why the manual begins with Attempt.Retain
+		"option added meanwhile": {nil, long, 1},
 	} {
 		for work := range nestedWork {
 			t.Run(name+"/"+work, func(t *testing.T) {

@@ -51,7 +51,7 @@ func readsPerCall(t *testing.T, s Store, calls, copies int) float64 {
 	store := &firstPages{Driver: s.Driver}
 	store.Resumer, _ = driver.As[driver.Resumer](s.Driver)
 	store.left.Store(int64(calls))
-	// The pool has one connection, so by default, the jobs would run one at a time and share no batch.
+	// A SQL pool has one connection here, so by default, the jobs would run one at a time and share no batch.
 	op, err := idem.New("events", store, idem.AtLeastOnce, idem.WithLogger(slog.New(slog.DiscardHandler)), idem.WithConcurrentJobs(8))
 	testenv.Must(t, err)
 	for f := range Functions {
