@@ -141,14 +141,14 @@ func (l keyLine) selectFrom(unknownByID map[string][]*admin.Record) (*admin.Reco
 	return nil, fmt.Errorf("%d unknown outcomes have this key; select one with --operation and --scope, or resolve it separately", len(matches))
 }
 
-// showIfCheckedSince reads a record, but refuses one that ran again after the file was saved. Otherwise,
-// using the same file twice could record a payment as not run although its retry went through.
+// showIfCheckedSince reads a record, but refuses one that ran after the file was saved. Otherwise, using the
+// same file twice could record a retry, or another tenant's payment with the same key, as not run.
 func showIfCheckedSince(cmd *cobra.Command, s *admin.Store, listed *admin.Record, savedAt time.Time) (admin.Record, error) {
 	r, err := s.Show(cmd.Context(), listed.Stored)
 	switch {
 	case err != nil:
 		return r, err
-	case r.Attempt > 1 && r.Began.After(savedAt):
+	case r.ClaimedAt.After(savedAt):
 		return r, fmt.Errorf("its last run began after the file was saved: %w", admin.ErrChanged)
 	}
 	return r, r.CheckUnchanged(*listed)
@@ -176,15 +176,21 @@ func (l keyLine) problem(err error) error {
 	return fmt.Errorf("line %d, %.300q: %w", l.number, l.text, err)
 }
 
-// lineProblems prints each of the first problems on a line of its own.
+// lineProblems prints each of the first problems on a line of its own. It never leaves out a changed record,
+// because correcting the file gives it a new time, which hides that change from [showIfCheckedSince].
 type lineProblems []error //nolint:errname // it's named after what it holds
 
 func (p lineProblems) Error() string {
 	var text strings.Builder
-	for _, err := range p[:min(len(p), admin.DefaultLimit)] {
-		text.WriteString("\n  " + err.Error())
+	more := 0
+	for i, err := range p {
+		if i < admin.DefaultLimit || errors.Is(err, admin.ErrChanged) {
+			text.WriteString("\n  " + err.Error())
+		} else {
+			more++
+		}
 	}
-	if more := len(p) - admin.DefaultLimit; more > 0 {
+	if more > 0 {
 		fmt.Fprintf(&text, "\n  and %d more", more)
 	}
 	return text.String()

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -48,7 +49,14 @@ func fileWith(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "keys.txt")
 	testenv.Must(t, os.WriteFile(path, []byte(text), 0o600))
+	markSaved(t, path)
 	return path
+}
+
+// markSaved gives a file the exact time, because a file system's own clock can lag by milliseconds.
+func markSaved(t *testing.T, path string) {
+	t.Helper()
+	testenv.Must(t, os.Chtimes(path, time.Now(), time.Now()))
 }
 
 func TestFileOfKeysIsReadAsEditorsAndSpreadsheetsSaveIt(t *testing.T) {
@@ -99,11 +107,33 @@ func TestOneDoubtfulLineKeepsAFileOfKeysFromChangingAnything(t *testing.T) {
 func TestFileOfKeysIsNoEvidenceAboutALaterRun(t *testing.T) {
 	t.Parallel()
 	o, file := newOutage(t, "pay-1"), fileWith(t, "pay-1")
-	checkedAt := time.Now().Add(-time.Minute)
-	testenv.Must(t, os.Chtimes(file, checkedAt, checkedAt))
 	wantChange(t, o.address, exitDone, "Recorded as not run", "resolve", "--keys-file", file, "--not-run")
 
 	attempt(t, o.op, "pay-1", context.DeadlineExceeded)
 	wantChange(t, o.address, exitNotChanged, "after the file was saved", "resolve", "--keys-file", file, "--not-run")
 	o.wantUnknown(t, "pay-1")
+}
+
+func TestFileOfKeysIsNoEvidenceAboutAnotherTenantsLaterPayment(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	attempt(t, o.op, "order-7", context.DeadlineExceeded, idem.WithScope("acme"))
+	file := fileWith(t, "order-7")
+	wantChange(t, o.address, exitDone, "Recorded as not run", "resolve", "--keys-file", file, "--not-run")
+
+	attempt(t, o.op, "order-7", context.DeadlineExceeded, idem.WithScope("globex"))
+	wantChange(t, o.address, exitNotChanged, "after the file was saved", "resolve", "--keys-file", file, "--not-run")
+	o.wantUnknown(t, "order-7")
+}
+
+// Removing the reported lines saves the file again, after which nothing reveals the other later runs.
+func TestEveryLineWithALaterRunIsReported(t *testing.T) {
+	t.Parallel()
+	o, file := newOutage(t, "pay-1"), fileWith(t, strings.Repeat("settled\n", admin.DefaultLimit+1)+"pay-1")
+	wantChange(t, o.address, exitDone, "Recorded as not run", "resolve", "pay-1", "--not-run")
+	attempt(t, o.op, "pay-1", context.DeadlineExceeded)
+
+	for _, says := range []string{`"pay-1": its last run began after the file was saved`, "and 1 more"} {
+		wantChange(t, o.address, exitNotChanged, says, "resolve", "--keys-file", file, "--not-run")
+	}
 }
