@@ -71,3 +71,17 @@ func TestListSearchesBeyondItsScanOnlyForAFirstTableThatMayShowWhatItFinds(t *te
 		}
 	}
 }
+
+func TestWaitFlagOfZeroTurnsOffAFormsWait(t *testing.T) {
+	t.Parallel()
+	var c gateway.Config
+	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	addServeFlags(flags, &c)
+	testenv.Must(t, flags.Parse([]string{"--wait", "0"}))
+
+	file, err := gateway.Parse([]byte("policy: {wait: 0}"))
+	testenv.Must(t, err)
+	if c.Policy.Wait != file.Policy.Wait {
+		t.Errorf("got %+v, want %+v as in a file", c.Policy.Wait, file.Policy.Wait)
+	}
+}
