@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/value/shape"
 )
 
@@ -124,21 +125,27 @@ func compareOnly(message reflect.Type, content string) []idem.WrapOption {
 }
 
 // ComparedPart implements [core.ComparedPartOption].
-func (o contentOption) ComparedPart(message any) any {
+func (o contentOption) ComparedPart(message any) (part any, hasPassword bool) {
 	whole := reflect.Indirect(reflect.ValueOf(message))
 	if whole.Kind() != reflect.Struct {
-		return message
+		return message, false
 	}
 	field, err := whole.FieldByIndexErr(o.field.Index)
 	if err != nil {
-		return message
+		return message, false
 	}
 
 	content := field.Interface()
-	if values, ok := content.(map[string]string); ok && !isText(values) {
+	switch values, isEntry := content.(map[string]string); {
+	case !isEntry:
+		hasPassword = identity.HasPassword(field.Bytes())
+	case !isText(values):
 		content = binaryPairs(values)
+		for name, value := range values {
+			hasPassword = hasPassword || identity.HasPassword([]byte(name+"="+value))
+		}
 	}
-	return map[string]any{o.field.Name: content}
+	return map[string]any{o.field.Name: content}, hasPassword
 }
 
 func isText(values map[string]string) bool {

@@ -19,7 +19,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
+	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemasynq"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemriver"
@@ -145,6 +148,62 @@ func TestFingerprintAcceptsAnyContentAndIgnoresAnyMetadata(t *testing.T) {
 		m.Metadata.Set("trace", metadata)
 		return m
 	})
+}
+
+// durableStore passes for a store that others can read, and notes the size of the last claim's fingerprint.
+type durableStore struct {
+	*spy.Driver
+
+	fingerprintSize int
+}
+
+func (s *durableStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	s.fingerprintSize = len(p.Fingerprint)
+	return s.Driver.Claim(ctx, p)
+}
+
+func checkPasswordIsHashedSlowly[M any](t *testing.T, field string, newMessage func(content []byte) M) {
+	t.Helper()
+	const fastSize, slowSize = 36, 48
+	for content, want := range map[string]int{`{"user":"ann"}`: fastSize, `{"user":"ann","password":"hunter2"}`: slowSize} {
+		store := &durableStore{Driver: spy.New(t)}
+		handle, err := idemqueue.Handler(stores.Operation(t, "signups", store, idem.AtLeastOnce), "create", sameKey[M],
+			func(context.Context, M) error { return nil }, idem.WithInputFingerprint(field))
+		testenv.Must(t, err)
+		if d := handle(t.Context(), newMessage([]byte(content))); d.Action != idemqueue.Ack || store.fingerprintSize != want {
+			t.Errorf("%s %s: got %+v and a fingerprint of %d bytes, want Ack and %d", field, content, d, store.fingerprintSize, want)
+		}
+	}
+}
+
+func TestPasswordInAMessagesContentIsHashedSlowly(t *testing.T) {
+	t.Parallel()
+	checkPasswordIsHashedSlowly(t, "Body", func(content []byte) amqp.Delivery { return amqp.Delivery{Body: content} })
+	checkPasswordIsHashedSlowly(t, "Value", func(content []byte) *kgo.Record { return &kgo.Record{Value: content} })
+	checkPasswordIsHashedSlowly(t, "Data", func(content []byte) *nats.Msg { return &nats.Msg{Data: content} })
+	checkPasswordIsHashedSlowly(t, "Payload", func(content []byte) *message.Message { return message.NewMessage("1", content) })
+	checkPasswordIsHashedSlowly(t, "body", func(content []byte) events.SQSMessage { return events.SQSMessage{Body: string(content)} })
+	for _, signature := range []string{"text", notText} {
+		checkPasswordIsHashedSlowly(t, "FieldValues", func(content []byte) idemstreams.Entry {
+			return idemstreams.Entry{FieldValues: map[string]string{"body": string(content), "signature": signature}}
+		})
+	}
+}
+
+func TestMessageWithAPasswordMatchesTheFastHashOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	op, compared := stores.Operation(t, "signups", spy.New(t), idem.AtLeastOnce), idem.WithInputFingerprint("Body")
+	signup := amqp.Delivery{Body: []byte(`{"password":"hunter2"}`)}
+	earlier, err := idem.Wrap(op, "create", sameKey[amqp.Delivery], func(context.Context, amqp.Delivery) (struct{}, error) { return struct{}{}, nil }, compared)
+	testenv.Must(t, err)
+	testenv.Must(t, testenv.ErrorOf(earlier(t.Context(), signup)))
+
+	handle, err := idemqueue.Handler(op, "create", sameKey[amqp.Delivery], func(context.Context, amqp.Delivery) error { return errors.New("ran again") }, compared)
+	testenv.Must(t, err)
+	if same, other := handle(t.Context(), signup), handle(t.Context(), amqp.Delivery{Body: []byte(`{"password":"other"}`)}); same.Action != idemqueue.Ack ||
+		!errors.Is(other.Err, idem.ErrMismatch) {
+		t.Errorf("got %+v and %+v, want Ack and a mismatch", same, other)
+	}
 }
 
 func TestFingerprintOfABinaryRedisEntryNeverChanges(t *testing.T) {
