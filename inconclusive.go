@@ -31,6 +31,9 @@ func (c *call) withInconclusiveResponse(ctx context.Context, engineCall *engine.
 	if record.Decision != driver.DecisionUncertain || !c.settings.replaysInconclusive || c.op.guarantee != AtMostOnce || engineCall.Step != nil {
 		return record
 	}
+	if c.op.former.LacksSecretOf(record.Fingerprint, engineCall.Fingerprint) { // the response may be another request's
+		return record
+	}
 	// If this read fails, the caller learns that the outcome is unknown, which is true too.
 	kept, err := engine.ReadLastFailure(driver.HideTransactions(ctx), c.op.driver, &driver.Record{Key: engineCall.Key})
 	if err != nil || kept.Fence != record.Fence || len(kept.Input) == 0 {

@@ -91,6 +91,23 @@ func TestSettlingATimeoutReplacesItsResponse(t *testing.T) {
 	wantReplay(t, pay("500"), http.StatusCreated, "paid")
 }
 
+func TestTimeoutOfAnUnlistedSecretIsWithheldUntilItIsListed(t *testing.T) {
+	t.Parallel()
+	store, oldSecret, newSecret := stores.Memory(t), []byte("0123456789abcdef"), []byte("fedcba9876543210")
+	pay := func(body string, secrets idem.OperationOption) *httptest.ResponseRecorder {
+		return payer(t, stores.Operation(t, "api", store, idem.AtMostOnce, secrets), func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusGatewayTimeout)
+			fmt.Fprint(w, "no reply about ", body)
+		})(body)
+	}
+	pay("500", idem.WithFingerprintKey(oldSecret))
+
+	if other := pay("900", idem.WithFingerprintKey(newSecret)); other.Code != http.StatusConflict {
+		t.Errorf("another request got %d %q, want 409", other.Code, other.Body)
+	}
+	wantReplay(t, pay("500", idem.WithFingerprintKey(newSecret, oldSecret)), http.StatusGatewayTimeout, "no reply about 500")
+}
+
 func TestTimeoutWithoutAnEffectIsNotListed(t *testing.T) {
 	t.Parallel()
 	op, runs := stores.Operation(t, "api", stores.Memory(t), idem.AtMostOnce), 0

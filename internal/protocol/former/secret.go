@@ -1,6 +1,7 @@
 package former
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -32,6 +33,15 @@ func (op *Operation) secretOf(stored []byte) (secret []byte, isListed bool) {
 	return secrets[i], true
 }
 
+// LacksSecretOf reports whether stored can't be compared with current because its secret isn't listed.
+func (op *Operation) LacksSecretOf(stored, current []byte) bool {
+	if !identity.HasOtherSecret(stored, current) {
+		return false
+	}
+	_, isListed := op.secretOf(stored)
+	return !isListed
+}
+
 // CompareUnderSecretOf compares a request with a fingerprint for which [identity.HasOtherSecret] is
 // true. own is the request's fingerprint under that other secret. The error is an [*engine.Problem].
 func (op *Operation) CompareUnderSecretOf(ctx context.Context, stored []byte, f *Fingerprints) (own []byte, same bool, err error) {
@@ -55,7 +65,8 @@ func (op *Operation) CompareUnderSecretOf(ctx context.Context, stored []byte, f 
 // examineOtherSecret checks a record that the driver couldn't compare with the call. If it belongs to
 // another request, the call takes a comparable fingerprint, so that the caller sees the mismatch.
 func (r *Request) examineOtherSecret(ctx context.Context, call *engine.Call, record *driver.ClaimResult) error {
-	if _, isListed := r.Operation.secretOf(record.Fingerprint); !isListed {
+	op := cmp.Or(r.FingerprintedBy, r.Operation)
+	if op.LacksSecretOf(record.Fingerprint, call.Fingerprint) {
 		// Resume makes its call with the record's own input, so there's no other request to fear.
 		if record.Decision != driver.DecisionCompleted || call.Resumed {
 			return nil
@@ -67,7 +78,7 @@ func (r *Request) examineOtherSecret(ctx context.Context, call *engine.Call, rec
 		return nil
 	}
 
-	own, same, err := r.Operation.CompareUnderSecretOf(ctx, record.Fingerprint, &r.FormerFingerprints)
+	own, same, err := op.CompareUnderSecretOf(ctx, record.Fingerprint, &r.FormerFingerprints)
 	if err == nil && !same {
 		call.Fingerprint = own
 	}
