@@ -8,6 +8,9 @@ import (
 // NoResponseError means that a request with a generated key received no response, so it may have taken
 // effect. To try again later, pass Key to [ContextWithKey], because a new key would let it run twice.
 //
+// Limit such a request with its context, because a [net/http.Client] whose Timeout expires usually keeps
+// only this error's text.
+//
 // If the transport gives up on a response instead, such as a 503, the key is in the header of that
 // response's Request.
 type NoResponseError struct {
