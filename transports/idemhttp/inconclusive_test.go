@@ -156,3 +156,24 @@ func TestErrorResponseForAPendingPaymentIsNeverReplayed(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclineAfterWaitingOutErrPendingIsReplayed(t *testing.T) {
+	store, failure := stores.Memory(t), errors.New("the provider is down")
+	charge, err := idem.Wrap(stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithLogger(quiet)), "charge",
+		idem.KeyOf(func(order string) string { return order }), func(context.Context, string) (string, error) { return "", failure },
+		idem.UntilDone(), idem.WithInputFingerprint(), idem.WithUniqueKeys())
+	testenv.Must(t, err)
+	op := stores.Operation(t, "api", store, idem.AtMostOnce, idem.WithLogger(quiet))
+	pay := payer(t, op, func(w http.ResponseWriter, r *http.Request) {
+		_, err := charge(r.Context(), "order-7")
+		for errors.Is(err, idem.ErrPending) {
+			failure = idem.Permanent(errors.New("declined"))
+			_, err = charge(r.Context(), "order-7")
+		}
+		w.WriteHeader(http.StatusPaymentRequired)
+	})
+	pay("500")
+	if w := pay("500"); w.Code != http.StatusPaymentRequired {
+		t.Errorf("got %d %s and %d unknown outcomes, want the decline", w.Code, w.Body, len(unknownOutcomes(t, op)))
+	}
+}
