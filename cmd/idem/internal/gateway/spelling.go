@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/transports/idemhttp"
 )
 
 // Many frameworks ignore a path's case and its trailing slash, so "/Payments/" may reach the handler
@@ -95,15 +96,44 @@ func (s *spellings) fallbackFor(pair routePair) *fallback {
 
 func (s *spellings) newFallbackHandler(pair routePair) (http.Handler, error) {
 	other := pair.other.policy
-	switch {
-	case pair.sent == nil, pair.sent.policy.Key == keyIgnored:
-		// With a shared scope, a redirect between the two spellings would use up the key.
-		other.Scope = ""
-		if other.Key != keyIgnored {
-			other.Key = keyOptional
+	if pair.sent == nil || pair.sent.policy.Key == keyIgnored {
+		return s.newHandlerLike(other)
+	}
+	withKey, err := s.newHandlerForBroaderRoute(pair)
+	if sent := pair.sent.policy; err != nil || sent.Key != keyOptional || sent.hasOwnKeySource() || !other.hasOwnKeySource() {
+		return withKey, err
+	}
+
+	// The broader route would forward a request without the header unprotected, so no key changes if the
+	// other route looks for its own.
+	withoutKey, err := s.newHandlerLike(other)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get(idemhttp.DefaultKeyHeader) != "" {
+			withKey.ServeHTTP(w, r)
+		} else {
+			withoutKey.ServeHTTP(w, r)
 		}
-		return s.newHandler(other)
-	case other.Key == keyIgnored, other.Guarantee != atMostOnce:
+	}), err
+}
+
+// hasOwnKeySource reports whether the policy looks for a key anywhere but in the usual header.
+func (p Policy) hasOwnKeySource() bool {
+	return cmp.Or(p.KeyFrom, settingNone) != settingNone || cmp.Or(p.Webhook, settingNone) != settingNone
+}
+
+// newHandlerLike protects another spelling of a route with this policy.
+func (s *spellings) newHandlerLike(p Policy) (http.Handler, error) {
+	// With a shared scope, a redirect between the two spellings would use up the key.
+	p.Scope = ""
+	if p.Key != keyIgnored {
+		p.Key = keyOptional
+	}
+	return s.newHandler(p)
+}
+
+func (s *spellings) newHandlerForBroaderRoute(pair routePair) (http.Handler, error) {
+	other := pair.other.policy
+	if other.Key == keyIgnored || other.Guarantee != atMostOnce {
 		return pair.sent, nil
 	}
 

@@ -60,3 +60,17 @@ func TestOtherSpellingNeedsNoKey(t *testing.T) {
 	wantBody(t, send(g, "POST /Payments", ""), "run 1")
 	wantBody(t, send(g, "POST /payments", ""), "key_missing")
 }
+
+func TestOtherSpellingBesideACatchAllFindsItsRoutesOwnKey(t *testing.T) {
+	t.Parallel()
+	for _, source := range []string{"keyFrom: 'json:id', keyHeader: ignored", "webhook: 'json:id'"} {
+		for _, otherRoutes := range []string{"", ", {match: POST /, key: optional}"} {
+			g := before(t, "routes: [{match: POST /payments, guarantee: at-most-once, "+source+"}"+otherRoutes+"]", numbering())
+			for range 2 {
+				if w := send(g, "POST /payments/", `{"id":"7"}`, "Content-Type: application/json"); w.Body.String() != "run 1" {
+					t.Errorf("%s%s: got %q, want the first run's response", source, otherRoutes, w.Body)
+				}
+			}
+		}
+	}
+}
