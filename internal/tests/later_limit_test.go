@@ -223,7 +223,7 @@ func storeWithPool(t *testing.T, usage func() traits.PoolUsage) batchingStore {
 func TestOutboxThatWaitsForAnIdlePoolIsToldHowToRunFaster(t *testing.T) {
 	t.Parallel()
 	const jobs = 60
-	for want, opts := range map[time.Duration][]idem.OperationOption{jobs / 3 * time.Second: nil, time.Second: {idem.WithConcurrentJobs(64)}} {
+	for want, opts := range map[time.Duration][]idem.OperationOption{jobs / 2 * time.Second: nil, time.Second: {idem.WithConcurrentJobs(64)}} {
 		synctest.Test(t, func(t *testing.T) {
 			var log testenv.Log
 			store := storeWithPool(t, func() traits.PoolUsage { return traits.PoolUsage{Size: 4} })
