@@ -37,7 +37,7 @@ func memoryOf(run *engine.Run) (m nested.Memory, ok bool) {
 // outcome has expired.
 func (c *call) memoryThatOutlasts(ctx context.Context) (m nested.Memory, ok bool) {
 	s := c.settings
-	if s.hasRetention || s.Tombstone > 0 || s.Retention != DefaultRetention {
+	if s.HasRetention || s.Tombstone > 0 || s.Retention != DefaultRetention {
 		return m, false
 	}
 	if m, ok = c.op.outerMemory(ctx); !ok {

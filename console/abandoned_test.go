@@ -9,16 +9,17 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-func TestUnknownOutcomeIsShownWithItsExpiry(t *testing.T) {
+func TestAbandonedChargeIsShownWithItsExpiry(t *testing.T) {
 	t.Parallel()
+	const window = time.Millisecond
 	d := stores.Memory(t)
-	op := stores.Operation(t, "payments", d, idem.AtMostOnce, idem.WithRetention(30*24*time.Hour))
+	op := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithRerunWindow(window), idem.WithRetention(30*24*time.Hour))
 	_ = idem.Do(t.Context(), "pay-42", func(ctx context.Context) error {
 		attempt, _ := idem.FromContext(ctx)
 		_ = attempt.StepKey("charge")
 		return context.DeadlineExceeded
 	}, idem.On(op))
-	time.Sleep(time.Millisecond) // so that less than 30 days are left
+	time.Sleep(2 * window)
 
 	s := open(t, d)
 	overview := s.get("")

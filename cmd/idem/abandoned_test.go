@@ -35,22 +35,25 @@ func abandon(t *testing.T, op *idem.Operation, key string) {
 	time.Sleep(5 * shortWindow) // some stores round their clocks
 }
 
-func TestAbandonedChargeIsListedWithoutAnExpiryAndSettledWithoutARetry(t *testing.T) {
+func TestAbandonedChargeIsListedWithItsExpiryAndSettledWithoutARetry(t *testing.T) {
 	t.Parallel()
 	everyStore(t, func(t *testing.T, address string, name idem.Alias) {
 		t.Helper()
 		op := windowedOperation(t, address, name)
 		on := func(args ...string) []string { return append(args, "--store", address, "--operation", string(name)) }
+		month := func() string { return time.Now().Add(chargeRetention).UTC().Format(time.DateOnly) }
+		earliest := month()
+		hasExpiry := func(text string) bool { return strings.Contains(text, earliest) || strings.Contains(text, month()) }
 		attempt(t, op, "refused", errors.New("too many requests"))
 		abandon(t, op, "charged")
 		abandon(t, op, "never-arrived")
 
 		listed := command(t, on("list", "--status", "unknown")...).stdout
-		if strings.Count(listed, "unknown") != 2 || strings.Contains(listed, "refused") || strings.Contains(listed, "SETTLE BY") {
-			t.Errorf("got\n%swant the two charges, without a deadline", listed)
+		if strings.Count(listed, "unknown") != 2 || strings.Contains(listed, "refused") || !hasExpiry(listed) {
+			t.Errorf("got\n%swant the two charges, and the day on which they expire", listed)
 		}
-		if shown := command(t, on("show", "charged")...).stdout; !strings.Contains(shown, "forever") || strings.Contains(shown, "idem.RerunWindow") {
-			t.Errorf("got\n%swant it kept forever, and the owner without its mark", shown)
+		if shown := command(t, on("show", "charged")...).stdout; !hasExpiry(shown) || strings.Contains(shown, "idem.RerunWindow") {
+			t.Errorf("got\n%swant the day on which it expires, and the owner without its mark", shown)
 		}
 
 		for key, finding := range map[string][]string{"charged": {"--succeeded", `{"id":"ch_1","cents":500}`, "--no-check"}, "never-arrived": {"--not-run"}} {

@@ -154,7 +154,7 @@ func TestShowDatesARecordsFirstRunItsLastRunAndItsExpiry(t *testing.T) {
 		s.run("show k").wants(exitDone, "began 2000-01-01 00:00:00", "last run 2000-01-01 00:01:00", "kept until 2000-01-02 00:01:00", "no: "+admin.ExpiryWarning)
 		s.run("list").wants(exitDone, "no: SETTLE BY")
 
-		abandon(s.t, s.operation("charges", idem.AtMostOnce, idem.WithRetention(time.Hour)), "charged")
+		abandon(s.t, s.operation("charges", idem.AtLeastOnce, idem.WithRerunWindow(shortWindow), idem.WithRetention(time.Hour)), "charged")
 		s.run("show charged").wants(exitDone, admin.ExpiryWarning)
 	})
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestSearchForAKeyShowsMoreMatchesThanTheDefaultLimit(t *testing.T) {
@@ -28,8 +27,7 @@ func TestSearchForAKeyShowsMoreMatchesThanTheDefaultLimit(t *testing.T) {
 func TestDeadlinesAndStepKeysAreListedUnderTheirHeadings(t *testing.T) {
 	t.Parallel()
 	address := newFile(t)
-	op, err := idem.New("payments", open(t, address), idem.AtMostOnce, idem.WithRetention(chargeRetention))
-	testenv.Must(t, err)
+	op := windowedOperation(t, address, "payments")
 	attempt(t, op, "paid", nil)
 	abandon(t, op, "charged")
 

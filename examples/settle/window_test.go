@@ -30,9 +30,10 @@ func TestPayoutsThatNoOneRetriedAreSettledAfterTheirRerunWindow(t *testing.T) {
 		export.From = friday.Add(-time.Hour)
 		decisions, err := settler.decideAll(t.Context(), export)
 		testenv.Must(t, err)
+		expiry := friday.Add(30 * 24 * time.Hour).UTC().Format(time.RFC3339)
 		for i := range decisions {
-			if got := settler.expiryWarning(&decisions[i]); got != "" {
-				t.Errorf("a dry run logs %q, although the outcome never expires", got)
+			if got := settler.expiryWarning(&decisions[i]); !strings.Contains(got, expiry) {
+				t.Errorf("a dry run logs %q, want the time %s", got, expiry)
 			}
 		}
 
@@ -40,25 +41,5 @@ func TestPayoutsThatNoOneRetriedAreSettledAfterTheirRerunWindow(t *testing.T) {
 		wantCounts(t, settler, export, map[string]int{"paid": 1, "declined": 1, "not run": 1})
 		wantCounts(t, settler, export, map[string]int{})
 		in.wantAllSettled(t)
-	})
-}
-
-func TestDryRunSaysWhenAnUnknownOutcomeExpires(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		in := &incident{store: stores.Memory(t), bank: new(provider), rows: new(table)}
-		var err error
-		in.service, err = newServiceUnder(idem.AtMostOnce, in.store, in.bank, in.rows, idem.WithRetention(30*24*time.Hour))
-		testenv.Must(t, err)
-		expiry := time.Now().Add(30 * 24 * time.Hour).UTC().Format(time.RFC3339)
-		in.timeOut(t, Payout{"acme", "po-1", 500}, losesResponses)
-		time.Sleep(3 * 24 * time.Hour)
-
-		settler := Settler{Payouts: in.payouts, CreatedAt: in.rows.createdAt, UpdateRow: in.rows.updateRow}
-		decisions, err := settler.decideAll(t.Context(), in.bank.export())
-		testenv.Must(t, err)
-		if got := settler.expiryWarning(&decisions[0]); !strings.Contains(got, expiry) {
-			t.Errorf("a dry run logs %q, want the time %s", got, expiry)
-		}
 	})
 }

@@ -13,12 +13,12 @@ import (
 // needs its key back after one. The store therefore keeps it for [traits.DeadLetterRetention], and its
 // [LastFailure] says for how much of that time a new job may replace it.
 
-// prepareDeadLetter copies a job's input before p overwrites it, and extends p unless the function
-// chose a retention. If it returns false, the job has to stay unfinished, because its record holds the
+// prepareDeadLetter copies a job's input before p overwrites it, and extends p unless the program
+// chose a retention, as the function did if isChosen. If it returns false, the job has to stay unfinished, because its record holds the
 // only copy.
 func (e *Engine) prepareDeadLetter(ctx context.Context, c *Call, granted *driver.ClaimResult, p *driver.CompleteParams, isChosen bool) bool {
 	letter := LastFailure{Fence: granted.Fence, Input: granted.Input}
-	if c.Settings.ExtendFailures && !isChosen {
+	if !isChosen && !c.Settings.HasRetention && c.Settings.FailureRetention == 0 {
 		keyTaken := Sum(p.Retention, p.Tombstone)
 		letter.Extension = max(traits.DeadLetterRetention-keyTaken, 0)
 		p.Retention = traits.DeadLetterRetention

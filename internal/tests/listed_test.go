@@ -51,11 +51,11 @@ func TestLostReplyIsListedEvenWithoutAKeyFromIdem(t *testing.T) {
 	})
 }
 
-func TestUnsettledChargeStaysListedAfterItsRetention(t *testing.T) {
+func TestUnsettledChargeStaysListedAfterTheDefaultRetention(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
 		t.Helper()
-		options := []idem.OperationOption{idem.WithRetention(2 * day), idem.WithRerunWindow(23 * time.Hour)}
+		options := []idem.OperationOption{idem.WithRerunWindow(12 * time.Hour)}
 		crashing := store.NewProcess()
 		op, doomed := stores.Operation(t, "cards", store, idem.AtLeastOnce, options...), stores.Operation(t, "cards", crashing, idem.AtLeastOnce, options...)
 		for key, failure := range map[string]error{"paid": nil, "invalid": errors.New("no such card"), "timed out": context.DeadlineExceeded} {
@@ -65,6 +65,11 @@ func TestUnsettledChargeStaysListedAfterItsRetention(t *testing.T) {
 
 		time.Sleep(90 * day)
 		wantListed(t, op, "crashed", "timed out")
+		for unknown := range op.Unknown(t.Context()) {
+			if unknown.LifeLeft != idem.RetainForever {
+				t.Errorf("%s expires in %v, want never", unknown.Key, unknown.LifeLeft)
+			}
+		}
 		for key, want := range map[string]error{"paid": nil, "invalid": nil, "timed out": idem.ErrOutcomeUnknown, "crashed": idem.ErrOutcomeUnknown} {
 			if res, err := idem.ExecuteResult(t.Context(), key, func(context.Context) (int, error) { return 0, nil }, idem.On(op)); !errors.Is(err, want) || res.Ran != (want == nil) {
 				t.Errorf("%s: got %v after a run: %v, want %v", key, err, res.Ran, want)

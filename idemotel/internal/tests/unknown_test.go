@@ -68,7 +68,7 @@ func (r *recorder) wantUnknownGauges(t *testing.T, want string) {
 	}
 }
 
-func TestGaugesCountAnAbandonedChargeWithoutAnExpiry(t *testing.T) {
+func TestGaugesShowHowLongAnAbandonedChargeCanBeSettled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := newRecorder(t)
@@ -89,10 +89,10 @@ func TestGaugesCountAnAbandonedChargeWithoutAnExpiry(t *testing.T) {
 		r.wantUnknownGauges(t, "outcomes=0 age=0s stale=0")
 
 		time.Sleep(23 * time.Hour)
-		r.wantUnknownGauges(t, "outcomes=2 age=2h0m0s stale=0")
+		r.wantUnknownGauges(t, "outcomes=2 age=2h0m0s time_left=47h0m0s stale=0")
 		testenv.Must(t, op.Resolve(t.Context(), "older", idem.NotRun()))
 		time.Sleep(time.Hour)
-		r.wantUnknownGauges(t, "outcomes=1 age=2h0m0s stale=0")
+		r.wantUnknownGauges(t, "outcomes=1 age=2h0m0s time_left=47h0m0s stale=0")
 	})
 }
 
@@ -101,7 +101,7 @@ func TestGaugesShowTheOldestOutcomeAndTheFirstToExpireWhereverTheyAreListed(t *t
 	for _, keys := range [][]string{{"a", "b"}, {"b", "a"}} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRecorder(t)
-			op, err := r.operation(t, stores.Memory(t), idem.AtMostOnce).With(idem.WithRetention(72 * time.Hour))
+			op, err := r.operation(t, stores.Memory(t), idem.AtLeastOnce).With(idem.WithRetention(72*time.Hour), idem.WithRerunWindow(time.Hour))
 			testenv.Must(t, err)
 			for _, key := range keys {
 				_ = idem.Do(t.Context(), key, func(ctx context.Context) error {
@@ -114,7 +114,7 @@ func TestGaugesShowTheOldestOutcomeAndTheFirstToExpireWhereverTheyAreListed(t *t
 
 			gauges, err := r.ObserveUnknown(op, countInterval)
 			testenv.Must(t, err)
-			r.wantUnknownGauges(t, "outcomes=2 age=4h0m0s time_left=68h0m0s stale=0")
+			r.wantUnknownGauges(t, "outcomes=2 age=3h0m0s time_left=68h0m0s stale=0")
 			testenv.Must(t, gauges.Unregister())
 		})
 	}
