@@ -18,7 +18,8 @@ import (
 
 const keysFileHelp = `--keys-file records one outcome for many keys, each of which you checked against the provider. Write one key on each
 line, without a header. resolve shows their records first, and changes none unless every line selects exactly one
-unknown outcome. If tenants share a key, narrow the search with --operation and --scope, giving the first scopes or all.`
+unknown outcome. If tenants share a key, narrow the search with --operation and --scope, giving the first scopes or all.
+Every key receives the same result, so record a success that has an ID of its own by its key instead.`
 
 // reviewedKey is a record that a line selected, along with what to record for it.
 type reviewedKey struct {

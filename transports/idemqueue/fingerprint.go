@@ -49,6 +49,9 @@ func wrapWithFingerprint[M, Out any](
 			"already stored (see https://github.com/idem-go/idem/blob/main/docs/how-to/rename-a-key.md#change-a-fingerprint)", name, advice))
 	case content != "" && slices.Equal(fields, []string{content}):
 		opts = slices.Concat(opts, compareOnly(message, content))
+	// Wrap can't check an interface's fields at startup, so every message would fail.
+	case content != "" && isCompared && message.Kind() == reflect.Interface:
+		return nil, configError(fmt.Sprintf("handler %q cannot compare the fields %q, because a %v has none; pass %s", name, fields, message, advice))
 	}
 
 	wrapped, err := idem.WrapResult(op, name, key, fn, opts...)

@@ -268,3 +268,12 @@ func TestConsumerWithAFingerprintHandlesARedelivery(t *testing.T) {
 		})
 	}
 }
+
+func TestJetStreamHandlerRefusesAFieldThatNoMessageHas(t *testing.T) {
+	t.Parallel()
+	op := stores.Operation(t, "orders", stores.Memory(t), idem.AtLeastOnce)
+	err := startHandler[jetstream.Msg](op, idem.WithInputFingerprint("Body"))
+	if !errors.Is(err, idem.ErrConfig) || !strings.Contains(err.Error(), `WithInputFingerprint("Data")`) {
+		t.Errorf("got %v, want ErrConfig that names the content", err)
+	}
+}
