@@ -17,12 +17,15 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// bookWithRetention makes a call whose only step is a write, in a new process. The call is
-// resumable, so that its key outlives the step's commit record.
+// bookWithRetention makes a call whose only step is a write on another store, in a new process. The call
+// is resumable, so that its key outlives the step's commit record.
 func (s *shop) bookWithRetention(retention time.Duration, crashAfterCommit bool) error {
-	p := s.start()
+	return s.start().bookOn(s.start(), retention, crashAfterCommit)
+}
+
+func (p *process) bookOn(ledgerProcess *process, retention time.Duration, crashAfterCommit bool) error {
 	orders := p.op("orders", idem.AtLeastOnce, idem.WithRetention(retention))
-	ledger := p.op("ledger", idem.ExactlyOnce)
+	ledger := ledgerProcess.op("ledger", idem.ExactlyOnce)
 	write := func(ctx context.Context) (bool, error) {
 		if crashAfterCommit {
 			if err := idem.AfterCommit(ctx, func(context.Context) { p.crash() }); err != nil {
@@ -44,6 +47,17 @@ func TestRaisedRetentionRepeatsAnInterruptedStep(t *testing.T) {
 	s.passAndPurge(4 * day)
 	testenv.Must(t, s.bookWithRetention(30*day, false))
 	expect(t, "ledger", s.ledger(), "book, book")
+}
+
+func TestInterruptedStepOnItsCallsOwnStoreOutlastsAnyRetention(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	crashing := s.start()
+	expect(t, "the first call failed", crashing.bookOn(crashing, day, true) != nil, true)
+	s.passAndPurge(4 * day)
+	next := s.start()
+	testenv.Must(t, next.bookOn(next, 30*day, false))
+	expect(t, "ledger", s.ledger(), "book")
 }
 
 func TestUnchangedRetentionRefusesAnInterruptedStep(t *testing.T) {

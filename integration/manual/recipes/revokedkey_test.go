@@ -125,14 +125,19 @@ func TestOrderThatWasRecordedAndPaidByHandIsNotFreedByALateRevocation(t *testing
 	})
 }
 
-func TestOrderThatLeftTheUnknownListIsPaidByItsRetryAndNotByHand(t *testing.T) {
+func TestRevokedOrderStaysListedAndIsPaidOnceByHandOrByItsRetry(t *testing.T) {
 	t.Parallel()
-	onStrandedOrders(t, func(t *testing.T, o *strandedOrder) {
-		t.Helper()
-		o.reconnect()
-		o.wantUnknown(t, 0)
-		if o.payByHand(t.Context()) == nil {
-			t.Error("an outcome was recorded for a key that's free")
-		}
-	})
+	for _, paysByHand := range []bool{true, false} {
+		onStrandedOrders(t, func(t *testing.T, o *strandedOrder) {
+			t.Helper()
+			o.reconnect()
+			o.wantUnknown(t, 1)
+			if paysByHand {
+				testenv.Must(t, o.payByHand(t.Context()))
+			} else {
+				o.retry()
+			}
+			o.wantUnknown(t, 0)
+		})
+	}
 }
