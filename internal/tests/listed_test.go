@@ -65,9 +65,9 @@ func TestUnsettledChargeStaysListedAfterTheDefaultRetention(t *testing.T) {
 
 		time.Sleep(90 * day)
 		wantListed(t, op, "crashed", "timed out")
-		for unknown := range op.Unknown(t.Context()) {
-			if unknown.LifeLeft != idem.RetainForever {
-				t.Errorf("%s expires in %v, want never", unknown.Key, unknown.LifeLeft)
+		for unknown, err := range op.Unknown(t.Context()) {
+			if err != nil || unknown.LifeLeft != idem.RetainForever {
+				t.Errorf("got %v, and %s expires in %v, want never", err, unknown.Key, unknown.LifeLeft)
 			}
 		}
 		for key, want := range map[string]error{"paid": nil, "invalid": nil, "timed out": idem.ErrOutcomeUnknown, "crashed": idem.ErrOutcomeUnknown} {

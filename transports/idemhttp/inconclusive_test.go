@@ -158,6 +158,7 @@ func TestErrorResponseForAPendingPaymentIsNeverReplayed(t *testing.T) {
 }
 
 func TestDeclineAfterWaitingOutErrPendingIsReplayed(t *testing.T) {
+	t.Parallel()
 	store, failure := stores.Memory(t), errors.New("the provider is down")
 	charge, err := idem.Wrap(stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithLogger(quiet)), "charge",
 		idem.KeyOf(func(order string) string { return order }), func(context.Context, string) (string, error) { return "", failure },

@@ -79,7 +79,8 @@ func payoutReleasedLate(ctx context.Context, p *play) string {
 	op := newOperation("payouts", p.store, idem.AtMostOnce)
 	key := admin.KeyOf(admin.Name{Operation: "payouts", Key: p.key})
 	marked := value(engine.Inspect(ctx, p.store, key)).Record.Owner != ""
-	return fmt.Sprintf("marked: %v, %s", marked, describe(idem.Execute(ctx, p.key, func(context.Context) (string, error) { return "paid", nil }, idem.On(op))))
+	pay := func(context.Context) (string, error) { return "paid", nil }
+	return fmt.Sprintf("marked: %v, %s", marked, describe(idem.Execute(ctx, p.key, pay, idem.On(op))))
 }
 
 // lateReleases is a store that no release reaches before a certain time.
