@@ -45,6 +45,11 @@ func (r *reporter) outcomeUnknownError(record *driver.ClaimResult) *Error {
 	e := r.newError(ErrOutcomeUnknown, nil)
 	e.Since = engine.RunBegan(record.Owner, record.Generation, record.ClaimedAt)
 	e.Attempt, e.Owner = record.Attempt, record.Owner
+	if r.settings.asksByLookups {
+		e.RetryAfter = max(r.settings.UntilReconciling(record), time.Second)
+		e.Detail = stillAskingText
+		return e
+	}
 	if r.settings.Reconcile && r.settings.ReconcileAfter > 0 {
 		e.RetryAfter = max(r.settings.UntilReconciling(record), time.Millisecond)
 		e.Detail = "the function may have run, and the reconciler is waiting for WithReconcileAfter to pass"

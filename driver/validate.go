@@ -53,8 +53,11 @@ func (p CompleteParams) Validate() error {
 
 // Validate returns an error that wraps [ErrInvalid] if the parameters are not valid.
 func (p ReleaseParams) Validate() error {
-	if p.Keep < 0 {
+	switch {
+	case p.Keep < 0:
 		return invalid("Keep is %v, but must not be negative", p.Keep)
+	case len(p.Owner) > MaxOwner:
+		return invalid("the owner is %d bytes long, but the limit is %d", len(p.Owner), MaxOwner)
 	}
 	return validOwner(p.Key, p.Token)
 }

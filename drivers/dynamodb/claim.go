@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/errs"
 	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
@@ -24,8 +25,14 @@ func (s *Store) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimRe
 		}
 		return planFrom(it, claimed), err
 	})
-	if res.Decision == driver.DecisionClaimed {
-		res.LeaseLeft = s.withoutSkew(res.LeaseLeft)
+	if err != nil || res.Decision != driver.DecisionClaimed {
+		return res, err
 	}
-	return res, err
+
+	// The link stays in its queue while the step is claimed, so the completion needn't write it again.
+	if err := s.linkStep(ctx, p.Key, p.Step, stepReviewInterval); err != nil {
+		return driver.ClaimResult{}, errs.Wrapf(driver.ErrUnknown, "claimed a step, but could not link it: %v", err)
+	}
+	res.LeaseLeft = s.withoutSkew(res.LeaseLeft)
+	return res, nil
 }

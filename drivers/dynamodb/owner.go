@@ -15,10 +15,10 @@ func (s *Store) Complete(ctx context.Context, p driver.CompleteParams) (driver.C
 		return driver.CompleteResult{}, err
 	}
 
-	linkStep := sync.OnceValue(func() error { return s.linkStep(ctx, &p) })
+	linkStep := sync.OnceValue(func() error { return s.linkStep(ctx, p.Key, p.Step, p.Retention) })
 	res, stored, err := update(ctx, s, p.Key, func(it *item, c record.Clock) (plan[driver.CompleteResult], error) {
 		completed, err := record.Complete(it.Record, &p, c)
-		if completed.Changed {
+		if completed.Changed && !p.StepBegun {
 			err = linkStep()
 		}
 		return planFrom(it, completed), err

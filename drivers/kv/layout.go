@@ -17,7 +17,7 @@ import (
 //	r/ SCOPE HASH                   a record; SCOPE HASH is its ID
 //	e/ TIME RANDOM                  an entry of the expiry index
 //	u/ SCOPE TIME RANDOM            an entry of the index of unfinished keys
-//	s/ HASH GENERATION ID           a link from a record to the record of one of its finished steps
+//	s/ HASH GENERATION ID           a link from a record to the record of one of its steps
 //
 // All parts are fixed-length hexadecimal, so keys sort by them. HASH is 24 bytes of the application
 // key's SHA-256, and SCOPE is 8 bytes of its scope's SHA-256. Hashing keeps every key short and

@@ -28,14 +28,15 @@ type Store struct {
 type traitsHolder = traits.Holder
 
 var (
-	_ driver.Driver     = (*Store)(nil)
-	_ driver.Inspector  = (*Store)(nil)
-	_ driver.Lister     = (*Store)(nil)
-	_ driver.StepKeeper = (*Store)(nil)
-	_ driver.Resumer    = (*Store)(nil)
-	_ driver.Resolver   = (*Store)(nil)
-	_ driver.Purger     = (*Store)(nil)
-	_ driver.Verifier   = (*Store)(nil)
+	_ driver.Driver          = (*Store)(nil)
+	_ driver.Inspector       = (*Store)(nil)
+	_ driver.Lister          = (*Store)(nil)
+	_ driver.StepKeeper      = (*Store)(nil)
+	_ driver.BegunStepKeeper = (*Store)(nil)
+	_ driver.Resumer         = (*Store)(nil)
+	_ driver.Resolver        = (*Store)(nil)
+	_ driver.Purger          = (*Store)(nil)
+	_ driver.Verifier        = (*Store)(nil)
 )
 
 // New returns a driver that keeps its records in the backend, or an error if the backend is nil or

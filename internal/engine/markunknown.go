@@ -27,7 +27,7 @@ func (e *Engine) markUnknownByClaim(ctx context.Context, k *driver.UnfinishedKey
 	claim := driver.ClaimParams{
 		Key: k.Key, Token: newToken(), Fingerprint: k.Fingerprint, Owner: k.Owner, Input: k.Input, Lease: recordUpdateLease,
 		OnLapse: driver.Uncertain, Guarantee: e.guarantee, Retention: driver.RetainForever, Format: RecordFormat,
-		KeepSteps: e.driverKeepsSteps,
+		KeepSteps: e.driverKeepsSteps, KeepBegunSteps: e.driverKeepsBegunSteps,
 	}
 	if k.State == driver.StateUncertain {
 		claim.Over = k.Fence

@@ -31,7 +31,7 @@ func RunNow(ctx context.Context, d driver.Driver, call *driver.Record) (applied 
 	}
 
 	claim := driver.ClaimParams{
-		Key: call.Key, Token: newToken(), Owner: owner.RunNow(seen.Record.Owner), KeepSteps: true,
+		Key: call.Key, Token: newToken(), Owner: owner.RunNow(seen.Record.Owner), KeepSteps: true, KeepBegunSteps: true,
 		Lease: recordUpdateLease, OnLapse: driver.TakeOver, Guarantee: driver.AtLeastOnce, Retention: StepRetention, Format: RecordFormat,
 	}
 	// If the operator left between the two requests, the call would be blocked for the whole lease.

@@ -84,12 +84,13 @@ func (r *Record) ReservedUntil(c Clock) Time { return r.End.Add(c.Span(driver.Fe
 func Grant(r Record, state driver.State, p *driver.ClaimParams, c Clock) (res Result[driver.ClaimResult]) {
 	fence := max(r.Fence+1, c.minFence())
 	if state == Free {
-		r = Record{Generation: fence, StepsKept: true}
+		r = Record{Generation: fence, StepsKept: true, BegunStepsKept: true}
 	}
 	r.Fence = fence
 	r.Attempt++
 	r.TookOver = state == driver.StateClaimed || state == driver.StateUncertain || r.Input() != nil
 	r.StepsKept = r.StepsKept && p.KeepSteps
+	r.BegunStepsKept = r.BegunStepsKept && p.KeepBegunSteps
 	r.Resolved = r.Resolved && state == driver.StateReleased
 
 	fingerprintBefore := r.Fingerprint

@@ -97,3 +97,9 @@ func Erase(r Record, c Clock) Result[bool] {
 func (r *Record) KeepsSteps(generation int64, c Clock) bool {
 	return r.State != Free && r.State != driver.StateCompleted && r.Generation == generation && !c.Reached(r.DeleteAt(c))
 }
+
+// LinksAllSteps reports whether each of the given generation's steps was linked to it when it began; see
+// [driver.BegunStepsResult.Partial].
+func (r *Record) LinksAllSteps(generation int64) bool {
+	return r.Generation == generation && r.BegunStepsKept
+}

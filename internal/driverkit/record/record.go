@@ -57,7 +57,12 @@ type Record struct {
 	StepsKept bool // see [driver.ClaimResult]
 	Resolved  bool // see [driver.UnfinishedKey]
 
-	// HasSteps means that one of this generation's steps finished. The driver sets it.
+	// BegunStepsKept means that all of this generation's claims had [driver.ClaimParams.KeepBegunSteps].
+	// Only a driver that links begun steps has to store it.
+	BegunStepsKept bool
+
+	// HasSteps means that one of this generation's steps finished, or was linked when it began. The
+	// driver sets it.
 	HasSteps bool
 	// Pinned means that the record belongs to a finished step and doesn't expire. [Complete] sets
 	// it. Once the step is no longer needed, the driver clears it or deletes the record.

@@ -52,7 +52,7 @@ const NestedOutcomeName = "idem.nested"
 // Finished returns the steps of a call's function that have an outcome, in any order.
 func Finished(ctx context.Context, keeper driver.StepKeeper, call *driver.Record) ([]driver.Step, error) {
 	res, err := engine.Once(ctx, keeper.Steps, driver.StepsParams{Key: call.Key, Generation: call.Generation})
-	return slices.DeleteFunc(res.Steps, func(s driver.Step) bool { return s.Name == NestedOutcomeName }), err
+	return slices.DeleteFunc(res.Steps, func(s driver.Step) bool { return s.Name == NestedOutcomeName || isMarker(s.Name) }), err
 }
 
 // InterruptedTxRetention keeps a transactional step's record while a run may have committed it but

@@ -21,7 +21,7 @@ import (
 
 type claimCtxKey struct{}
 
-// Claim returns the run that holds a transactional step's own record. ctx is the context of the
+// Claim returns the run that holds the record of a transactional or UntilDone step. ctx is the context of the
 // step's body.
 func Claim(ctx context.Context) *engine.Run {
 	claim, _ := ctx.Value(claimCtxKey{}).(*engine.Run)

@@ -19,6 +19,7 @@ type fullDriver interface {
 	driver.Resolver
 	driver.Resumer
 	driver.StepKeeper
+	driver.BegunStepKeeper
 }
 
 // Store is one process's connection to a real store, for use inside the bubble.
@@ -131,4 +132,9 @@ func (s *Store) Postpone(ctx context.Context, p driver.PostponeParams) (driver.P
 // Steps implements [driver.StepKeeper].
 func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsResult, error) {
 	return send(ctx, s, s.server.Steps, p)
+}
+
+// BegunSteps implements [driver.BegunStepKeeper].
+func (s *Store) BegunSteps(ctx context.Context, p driver.BegunStepsParams) (driver.BegunStepsResult, error) {
+	return send(ctx, s, s.server.BegunSteps, p)
 }

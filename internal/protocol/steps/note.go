@@ -1,0 +1,204 @@
+package steps
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+)
+
+// A deployment can change an UntilDone function while its calls are pending. To keep the new code from
+// repeating or hiding what the old code did, the call and each of its steps have an [owner.Note], which
+// says which keys they asked for and whether they have a lookup.
+
+// runNotes is what one run of an UntilDone function has learned. The [Tracker]'s mutex protects its
+// fields, apart from earlierSteps.
+type runNotes struct {
+	call     owner.Note
+	steps    map[Path]owner.Note
+	reached  map[Path]reachedStep // only in a rerun
+	keys     map[string]bool      // the hashes of all the keys that this run asked for
+	running  int                  // how many steps are running
+	lookups  int                  // how many of those have a lookup
+	ordinary int                  // how many attempts of steps without a lookup haven't succeeded
+
+	// earlierSteps reads the call's begun steps once, and returns them by their keys.
+	earlierSteps func() (map[driver.Key]driver.Record, error)
+}
+
+// BeginRun prepares for a run of an UntilDone function. Call [Runner.EndRun] once that returns.
+func (r Runner) BeginRun(ctx context.Context) {
+	call := r.Run.EarlierNote
+	if !call.CoversAllRuns { // a run crashed, or had an earlier version of idem
+		call.HasOpenStep, call.HasLookup = true, true
+	}
+	if r.Run.FoundNotRun {
+		call.Keys, call.HasMoreKeys, call.MayHaveSent = nil, false, false
+	}
+	call.CoversAllRuns = false
+	r.Run.SetNote(call)
+
+	n := &runNotes{call: call, steps: map[Path]owner.Note{}}
+	n.earlierSteps = sync.OnceValues(func() (map[driver.Key]driver.Record, error) {
+		begun, err := steprecord.Begun(ctx, r.Driver, r.Run.Key, r.Run.Generation)
+		byKey := make(map[driver.Key]driver.Record, len(begun.Steps))
+		for _, step := range begun.Steps {
+			byKey[step.Key] = step
+		}
+		return byKey, err
+	})
+
+	r.Tracker.mu.Lock()
+	defer r.Tracker.mu.Unlock()
+	r.Tracker.notes = n
+}
+
+// EndRun completes the note for the call's next run. It's needed only if the function failed.
+func (r Runner) EndRun() {
+	if !r.Run.KeepsNote() {
+		return
+	}
+	hidesRun := !r.Run.EarlierNote.CoversAllRuns && !r.Run.FoundNotRun && !r.Tracker.askedForKey() && !r.earlierRunBeganStep()
+	hasOpenLookup := r.Tracker.HasOpenLookup(r.Run)
+
+	r.Tracker.mu.Lock()
+	n := r.Tracker.notes
+	n.call.CoversAllRuns = true
+	n.call.HasOpenStep = n.call.HasOpenStep || n.ordinary > 0
+	n.call.HasLookup = n.call.HasLookup || hasOpenLookup
+	n.call.MayHaveSent = n.call.MayHaveSent || hidesRun
+	call := n.call
+	r.Tracker.mu.Unlock()
+	r.Run.SetNote(call)
+}
+
+// earlierRunBeganStep is false if the store can't tell.
+func (r Runner) earlierRunBeganStep() bool {
+	own := map[driver.Key]bool{}
+	for p, step := range r.Tracker.reachedSteps() {
+		if step.isEarlier {
+			return true
+		}
+		own[p.recordKey()] = true
+	}
+	begun, _ := r.Tracker.notes.earlierSteps()
+	for key := range begun {
+		if !own[key] {
+			return true
+		}
+	}
+	return false
+}
+
+// addKey notes that the step p, or the function itself, asked for the key with this hash.
+func (n *runNotes) addKey(p Path, hash string) {
+	if n.keys == nil {
+		n.keys = map[string]bool{}
+	}
+	n.keys[hash] = true
+	// Whatever the function now reports comes from a provider that it asked.
+	n.call.MayHaveSent = false
+
+	switch step := n.steps[p]; {
+	// A step may use the function's own Attempt, and later runs that replay it don't ask again.
+	case p.Names == "" && n.running == 0:
+		n.call.AddKey(hash)
+	case p.Names != "" && !step.HasLookup:
+		step.AddKey(hash)
+		n.steps[p] = step
+	}
+}
+
+func (t *Tracker) askedForKey() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.notes.keys) > 0
+}
+
+// countAsked returns how many of these hashes belong to keys that this run asked for.
+func (t *Tracker) countAsked(hashes []string) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(slices.DeleteFunc(slices.Clone(hashes), func(hash string) bool { return !t.notes.keys[hash] }))
+}
+
+func (t *Tracker) callNote() owner.Note {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.notes.call
+}
+
+// noteOf returns the note to store with the step p, which is zero unless the function is UntilDone.
+func (t *Tracker) noteOf(p Path) owner.Note {
+	n, _ := t.findNote(p)
+	return n
+}
+
+// findNote returns false unless this run already attempted the step.
+func (t *Tracker) findNote(p Path) (owner.Note, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.notes == nil {
+		return owner.Note{}, false
+	}
+	n, ok := t.notes.steps[p]
+	return n, ok
+}
+
+func (t *Tracker) setNote(p Path, n owner.Note) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.notes.steps[p] = n
+}
+
+// attempt runs or replays a step. In an UntilDone function, it also keeps the notes.
+func (r Runner) attempt(ctx context.Context, step Path, body Body, kind Kind) (Answer, error) {
+	switch {
+	case !r.Run.UntilDone:
+		return r.execute(ctx, step, body, engine.PolicyRelease, kind)
+	case kind != LookedUp:
+		r.Tracker.setNote(step, r.noteOfOrdinaryStep(step))
+	case r.lookup.postponedBy != nil:
+		return Answer{}, r.lookup.postponedBy
+	default:
+		r.Tracker.setNote(step, r.lookup.note)
+	}
+
+	r.Tracker.countAttempt(kind, 1)
+	defer r.Tracker.countAttempt(kind, -1)
+	a, err := r.execute(ctx, step, body, engine.PolicyRelease, kind)
+	r.Tracker.noteReached(step, kind, &a, err)
+	if kind == LookedUp {
+		r.lookup.began = a.Ran
+	}
+	return a, err
+}
+
+// noteOfOrdinaryStep carries over the keys of the step's earlier attempts, because its claim overwrites
+// them. If the store can't return them, they're lost, as they are after an earlier version's claim.
+func (r Runner) noteOfOrdinaryStep(step Path) owner.Note {
+	n, isRetry := r.Tracker.findNote(step)
+	if call := r.Tracker.callNote(); !isRetry && r.Run.FollowsRun() && (call.HasOpenStep || call.HasLookup) {
+		begun, _ := r.Tracker.notes.earlierSteps()
+		n = owner.NoteOf(begun[step.recordKey()].Owner)
+	}
+	n.IsMixed = n.HasLookup // a rollback removed the step's lookup
+	return n
+}
+
+// countAttempt takes 1 when an attempt begins, and -1 when it ends.
+func (t *Tracker) countAttempt(kind Kind, change int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.notes.running += change
+	switch {
+	case kind == LookedUp:
+		t.notes.lookups += change
+	case change > 0: // [Tracker.noteReached] subtracts it again if the step has an outcome
+		t.notes.ordinary++
+	}
+}
