@@ -30,6 +30,7 @@ type fault struct {
 
 	unfinished func(m *mutant, p driver.UnfinishedParams, next unfinishedNext) (driver.UnfinishedResult, error)
 	steps      func(m *mutant, p driver.StepsParams, next stepsNext) (driver.StepsResult, error)
+	begunSteps func(m *mutant, p driver.BegunStepsParams, next begunStepsNext) (driver.BegunStepsResult, error)
 
 	ctx      func(ctx context.Context) (context.Context, error) // changes the context of claims and completions
 	key      func(k driver.Key) driver.Key                      // changes the key in every method
@@ -52,6 +53,7 @@ type fault struct {
 
 type (
 	unfinishedNext = func(driver.UnfinishedParams) (driver.UnfinishedResult, error)
+	begunStepsNext = func(driver.BegunStepsParams) (driver.BegunStepsResult, error)
 	stepsNext      = func(driver.StepsParams) (driver.StepsResult, error)
 )
 
@@ -293,6 +295,10 @@ func (m *mutant) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsR
 		res.Steps = m.listsSteps(res.Steps)
 	}
 	return res, err
+}
+
+func (m *mutant) BegunSteps(ctx context.Context, p driver.BegunStepsParams) (driver.BegunStepsResult, error) {
+	return through(m, p, m.begunSteps, func(p driver.BegunStepsParams) (driver.BegunStepsResult, error) { return m.Store.BegunSteps(ctx, p) })
 }
 
 func (m *mutant) Schedule(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {

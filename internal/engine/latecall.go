@@ -28,10 +28,10 @@ type LateCall struct {
 
 func prepareLateCall(ctx context.Context, c *Call, generation int64, reconcileAfter time.Duration) error {
 	origin, ok := c.Origin.(LateOrigin)
-	if !ok || !c.UntilDone || c.Settings.Reconcile {
+	if !ok || c.Notes == nil || c.Settings.Reconcile {
 		return nil
 	}
-	if err := origin.PrepareLateCall(ctx, c, LateCall{generation, c.earlier.note, reconcileAfter}); err != nil {
+	if err := origin.PrepareLateCall(ctx, c, LateCall{generation, c.Notes.read, reconcileAfter}); err != nil {
 		return StoreProblem(ctx, err)
 	}
 	return nil
@@ -44,8 +44,11 @@ func isUnknownOrHeld(record *driver.Record) bool {
 }
 
 func (c *Call) holdOwner(generation int64) string {
-	call := owner.WithNote(c.Owner, c.Note)
-	if c.UntilDone && c.Settings.Reconcile && len(c.Input) > 0 {
+	if c.Notes == nil {
+		return owner.WindowHold(generation, c.Owner)
+	}
+	call := owner.WithNote(c.Owner, noteForClaim(c.Notes.latest))
+	if c.Settings.Reconcile && len(c.Input) > 0 {
 		return owner.LookupHold(generation, call)
 	}
 	return owner.WindowHold(generation, call)

@@ -33,3 +33,18 @@ func (s *Store) steps(k driver.Key, generation int64) (steps []driver.Step) {
 	}
 	return steps
 }
+
+// BegunSteps implements [driver.BegunStepKeeper].
+func (s *Store) BegunSteps(_ context.Context, p driver.BegunStepsParams) (driver.BegunStepsResult, error) {
+	s.Mu.Lock()
+	defer s.Mu.Unlock()
+	parent := s.Records[p.Key]
+	res := driver.BegunStepsResult{Partial: parent.Generation != p.Generation || !parent.BegunKept}
+	for k, r := range s.Records {
+		step := r.toDriverRecord(k, s.Now())
+		if of := r.BegunIn; of != nil && of.Key == p.Key && of.Generation == p.Generation && step.State != 0 {
+			res.Steps = append(res.Steps, step)
+		}
+	}
+	return res, nil
+}

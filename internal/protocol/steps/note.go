@@ -16,7 +16,7 @@ import (
 // says which keys they asked for and whether they have a lookup.
 
 // runNotes is what one run of an UntilDone function has learned. The [Tracker]'s mutex protects its
-// fields, apart from earlierSteps.
+// fields, apart from the last two, which never change.
 type runNotes struct {
 	call     owner.Note
 	steps    map[Path]owner.Note
@@ -26,14 +26,17 @@ type runNotes struct {
 	lookups  int                  // how many of those have a lookup
 	ordinary int                  // how many attempts of steps without a lookup haven't succeeded
 
+	missesRun bool // the earlier note didn't cover all runs
+
 	// earlierSteps reads the call's begun steps once, and returns them by their keys.
 	earlierSteps func() (map[driver.Key]driver.Record, error)
 }
 
 // BeginRun prepares for a run of an UntilDone function. Call [Runner.EndRun] once that returns.
 func (r Runner) BeginRun(ctx context.Context) {
-	call := r.Run.EarlierNote
-	if !call.CoversAllRuns { // a run crashed, or had an earlier version of idem
+	call := r.Run.Note()
+	missesRun := !call.CoversAllRuns
+	if missesRun { // a run crashed, or had an earlier version of idem
 		call.HasOpenStep, call.HasLookup = true, true
 	}
 	if r.Run.FoundNotRun {
@@ -42,7 +45,7 @@ func (r Runner) BeginRun(ctx context.Context) {
 	call.CoversAllRuns = false
 	r.Run.SetNote(call)
 
-	n := &runNotes{call: call, steps: map[Path]owner.Note{}}
+	n := &runNotes{call: call, missesRun: missesRun, steps: map[Path]owner.Note{}}
 	n.earlierSteps = sync.OnceValues(func() (map[driver.Key]driver.Record, error) {
 		begun, err := steprecord.Begun(ctx, r.Driver, r.Run.Key, r.Run.Generation)
 		byKey := make(map[driver.Key]driver.Record, len(begun.Steps))
@@ -62,7 +65,7 @@ func (r Runner) EndRun() {
 	if !r.Run.KeepsNote() {
 		return
 	}
-	hidesRun := !r.Run.EarlierNote.CoversAllRuns && !r.Run.FoundNotRun && !r.Tracker.askedForKey() && !r.earlierRunBeganStep()
+	hidesRun := r.Tracker.notes.missesRun && !r.Run.FoundNotRun && !r.Tracker.askedForKey() && !r.earlierRunBeganStep()
 	hasOpenLookup := r.Tracker.HasOpenLookup(r.Run)
 
 	r.Tracker.mu.Lock()
@@ -132,19 +135,24 @@ func (t *Tracker) callNote() owner.Note {
 	return t.notes.call
 }
 
-// noteOf returns the note to store with the step p, which is zero unless the function is UntilDone.
+// noteOf returns the note to store with the step p.
 func (t *Tracker) noteOf(p Path) owner.Note {
 	n, _ := t.findNote(p)
 	return n
+}
+
+// engineNotes returns the notes for a step's call, or nil unless the function is UntilDone.
+func (r Runner) engineNotes(step Path) *engine.Notes {
+	if r.Run.Notes == nil {
+		return nil
+	}
+	return engine.NotesOfStep(r.Tracker.noteOf(step))
 }
 
 // findNote returns false unless this run already attempted the step.
 func (t *Tracker) findNote(p Path) (owner.Note, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.notes == nil {
-		return owner.Note{}, false
-	}
 	n, ok := t.notes.steps[p]
 	return n, ok
 }
@@ -158,7 +166,7 @@ func (t *Tracker) setNote(p Path, n owner.Note) {
 // attempt runs or replays a step. In an UntilDone function, it also keeps the notes.
 func (r Runner) attempt(ctx context.Context, step Path, body Body, kind Kind) (Answer, error) {
 	switch {
-	case !r.Run.UntilDone:
+	case r.Run.Notes == nil:
 		return r.execute(ctx, step, body, engine.PolicyRelease, kind)
 	case kind != LookedUp:
 		r.Tracker.setNote(step, r.noteOfOrdinaryStep(step))
