@@ -71,6 +71,14 @@ var storeCalls = map[string]func(b *testStore, p driver.ClaimParams) storeCall{
 	"a step": func(b *testStore, p driver.ClaimParams) storeCall {
 		return callWith((*idemredis.Store).Complete, b.claimStep(p, b.mustClaim(p, driver.DecisionClaimed).Generation))
 	},
+	"a step's claim": func(b *testStore, p driver.ClaimParams) storeCall {
+		return callWith((*idemredis.Store).Claim, b.beginCall(p))
+	},
+	"a list of begun steps": func(b *testStore, p driver.ClaimParams) storeCall {
+		step := b.beginCall(p)
+		b.mustClaim(step, driver.DecisionClaimed)
+		return callWith((*idemredis.Store).BegunSteps, driver.BegunStepsParams{Key: p.Key, Generation: step.Step.Generation})
+	},
 	"a list of steps": func(b *testStore, p driver.ClaimParams) storeCall {
 		return callWith((*idemredis.Store).Steps, driver.StepsParams{Key: p.Key, Generation: b.claimWithStep(p).Generation})
 	},

@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+
+	"github.com/idem-go/idem/driver"
 )
 
 const (
@@ -81,8 +83,12 @@ func WithNote(owner string, n Note) string {
 	if n.IsZero() || owner == "" {
 		return owner
 	}
-	description, _, _ := strings.Cut(owner, markOpening)
-	return fit(description, noteOpening+n.letters()+":"+strings.Join(n.Keys, ",")+")"+owner[len(description):])
+	note := noteOpening + n.letters() + ":" + strings.Join(n.Keys, ",") + ")"
+	// The real marks always leave room for a note, unlike a description that imitates one.
+	earliest := min(max(len(owner)+len(note)-driver.MaxOwner, 0), len(owner))
+	rest, _, _ := strings.Cut(owner[earliest:], markOpening)
+	description := owner[:earliest+len(rest)]
+	return fit(description, note+owner[len(description):])
 }
 
 // NoteOf returns the note that [WithNote] added, or the zero Note. It ignores letters that it doesn't know.
@@ -92,8 +98,10 @@ func NoteOf(owner string) (n Note) {
 	for i, isSet := range n.flags() {
 		*isSet = strings.Contains(letters, noteLetters[i:i+1])
 	}
-	if keys != "" {
-		n.Keys = strings.Split(keys, ",")
+	for hash := range strings.SplitSeq(keys, ",") {
+		if len(hash) == hex.EncodedLen(keyHashBytes) {
+			n.AddKey(hash)
+		}
 	}
 	return n
 }

@@ -152,6 +152,10 @@ var storeCalls = map[string]struct {
 		b.mustComplete(p, "paid")
 		return callWith((*idemsql.Store).Complete, completionOf(p, "paid"))
 	}},
+	"a list of begun steps": {prepare: func(b *testStore, p driver.ClaimParams) storeCall {
+		b.mustClaim(p, driver.DecisionClaimed)
+		return callWith((*idemsql.Store).BegunSteps, driver.BegunStepsParams{Scope: p.Key.Scope, IDPrefix: p.Key.ID[:1]})
+	}},
 	"a step": {prepare: func(b *testStore, p driver.ClaimParams) storeCall {
 		return callWith((*idemsql.Store).Complete, b.claimStep(p, 1))
 	}},
