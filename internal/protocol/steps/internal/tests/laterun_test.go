@@ -102,6 +102,33 @@ func TestCrashDuringALateRunDoesNotEndTheLookups(t *testing.T) {
 	})
 }
 
+// crashingAtHolds leaves every hold claimed, as a crash right after a late run would.
+type crashingAtHolds struct{ driver.Driver }
+
+func (d crashingAtHolds) Unwrap() driver.Driver { return d.Driver }
+
+func (d crashingAtHolds) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if p.To == driver.StateUncertain && p.NotBegun {
+		return driver.CompleteResult{}, driver.ErrLost
+	}
+	return d.Driver.Complete(ctx, p)
+}
+
+func TestCrashAfterALateRunDoesNotEndTheLookups(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		cards := newCardProvider(losingReplies)
+		s := outage(t, store, cards, 2*day)
+		time.Sleep(2 * time.Hour)
+		testenv.Must(t, deploy(t, crashingAtHolds{store}, cards.charge()).op.ResumeOnce(t.Context()))
+
+		cards.set(healthy)
+		s.resumeFor(3 * time.Hour)
+		s.wantStatus(paid)
+	})
+}
+
 func TestLateRunRepeatsAnOrdinaryStepOnlyWithinItsOwnWindow(t *testing.T) {
 	t.Parallel()
 	onMemory(t, func(t *testing.T, store driver.Driver) {

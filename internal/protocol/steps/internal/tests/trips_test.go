@@ -76,7 +76,10 @@ func TestOnlyACallThatAnEarlierVersionRanScansRedis(t *testing.T) {
 	store, proxy := behindProxy(t, testenv.Redis)
 	var scans atomic.Int64
 	proxy.Handle(func(m faults.Message) faults.Fault {
-		scans.Add(int64(bytes.Count(m.Data, []byte("\r\nSCAN\r\n"))))
+		// A new store also scans once, a little in each call, for records in idem's first format.
+		if bytes.Contains(m.Data, []byte("\r\nSCAN\r\n")) && !bytes.Contains(m.Data, []byte(":[1-9]*\r\n")) {
+			scans.Add(1)
+		}
 		return faults.Pass
 	})
 	call := func(store driver.Driver, f function, order string) status {
@@ -94,7 +97,7 @@ func TestOnlyACallThatAnEarlierVersionRanScansRedis(t *testing.T) {
 	}
 
 	call(withoutBegunSteps(store), timedOutCharge, "earlier version")
-	if got := call(store, soldOut, "earlier version"); got != unknown || scans.Load() == 0 {
+	if got := call(store, step("check", withKey(errDeclined)), "earlier version"); got != unknown || scans.Load() == 0 {
 		t.Errorf("after an earlier version's run, got %q after %d scans, want %q after some", got, scans.Load(), unknown)
 	}
 }
