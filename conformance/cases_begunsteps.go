@@ -60,10 +60,11 @@ func (s *suite) beginTrackedCall(id string) *trackedCall {
 	return c.inGeneration(s.wantGranted(p).Generation)
 }
 
-func (c trackedCall) inGeneration(generation int64) *trackedCall {
-	c.params.Generation = generation
-	c.params.IDPrefix = fmt.Sprintf("%s,%d,", c.params.Key.ID, generation)
-	return &c
+func (c *trackedCall) inGeneration(generation int64) *trackedCall {
+	other := *c
+	other.params.Generation = generation
+	other.params.IDPrefix = fmt.Sprintf("%s,%d,", c.params.Key.ID, generation)
+	return &other
 }
 
 func (c *trackedCall) stepClaim(name string) driver.ClaimParams {

@@ -51,7 +51,10 @@ func onMemory(t *testing.T, test func(*testing.T, driver.Driver)) {
 // onEachStore is like onMemory for SQLite, PostgreSQL, MySQL, and Redis too.
 func onEachStore(t *testing.T, test func(*testing.T, driver.Driver)) {
 	t.Helper()
-	t.Run("memory", func(t *testing.T) { onMemory(t, test) })
+	t.Run("memory", func(t *testing.T) {
+		t.Parallel()
+		onMemory(t, test)
+	})
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
 		t.Helper()
 		test(t, store)
