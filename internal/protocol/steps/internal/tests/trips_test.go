@@ -11,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/traits"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
@@ -28,7 +29,13 @@ func behindProxy(t *testing.T, name testenv.Name) (driver.Driver, *faults.Proxy)
 	t.Cleanup(func() { _ = proxy.Close() })
 
 	place.DSN = strings.Replace(place.DSN, address, proxy.Addr(), 1)
-	return place.Open(t).Driver, proxy
+	store := place.Open(t).Driver
+
+	// A new Redis store scans once, a little in each call, for records in idem's first format.
+	for detector := traits.Of(store).FirstFormat; name == testenv.Redis && detector.MayHaveRecords(t.Context()); {
+		testenv.Must(t, t.Context().Err())
+	}
+	return store, proxy
 }
 
 // fewestTrips leaves out the requests that only some calls need, such as those that open a connection or
@@ -76,10 +83,7 @@ func TestOnlyACallThatAnEarlierVersionRanScansRedis(t *testing.T) {
 	store, proxy := behindProxy(t, testenv.Redis)
 	var scans atomic.Int64
 	proxy.Handle(func(m faults.Message) faults.Fault {
-		// A new store also scans once, a little in each call, for records in idem's first format.
-		if bytes.Contains(m.Data, []byte("\r\nSCAN\r\n")) && !bytes.Contains(m.Data, []byte(":[1-9]*\r\n")) {
-			scans.Add(1)
-		}
+		scans.Add(int64(bytes.Count(m.Data, []byte("\r\nSCAN\r\n"))))
 		return faults.Pass
 	})
 	call := func(store driver.Driver, f function, order string) status {
