@@ -67,7 +67,10 @@ func Begun(ctx context.Context, d driver.Driver, call driver.Key, generation int
 	}
 	p := driver.BegunStepsParams{Key: call, Generation: generation, Scope: Key(call, 0, "").Scope, IDPrefix: keptIDPrefix(call, generation)}
 	res, err := engine.Once(ctx, keeper.BegunSteps, p)
-	res.Steps = slices.DeleteFunc(res.Steps, func(r driver.Record) bool { return r.Attempt == 0 })
+	res.Steps = slices.DeleteFunc(res.Steps, func(r driver.Record) bool {
+		isStep := nameIn(r.Key.ID, idPrefix(call, generation)) != "" // unlike a nested call's remembered outcome
+		return !isStep || r.Attempt == 0
+	})
 	return res, err
 }
 
