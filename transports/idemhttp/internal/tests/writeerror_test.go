@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
@@ -33,6 +34,7 @@ func TestWriteErrorAsksForARetryUnlessNoneCanHelp(t *testing.T) {
 		"503 interrupted 1":          errors.New(private),
 		"400 key_invalid ":           because(idem.ErrInvalidKey),
 		"400 input_invalid ":         &idem.Error{Reason: idem.ErrConfig, Detail: private, Err: idem.ErrInvalidInput},
+		"404 no_record ":             because(idem.ErrNoRecord),
 		"422 key_reused ":            because(idem.ErrMismatch),
 		"500 failed ":                &idem.ReplayedError{Message: private},
 	} {
@@ -45,6 +47,45 @@ func TestWriteErrorAsksForARetryUnlessNoneCanHelp(t *testing.T) {
 		if got != want || strings.Contains(w.Body.String(), private) {
 			t.Errorf("%v: got %q with the body %s, want %q without the error's message", err, got, w.Body, want)
 		}
+	}
+}
+
+func TestWriteErrorAnswersAStatusRequest(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		retention, age time.Duration
+		key, want      string
+	}{
+		"never began":       {idem.RetainForever, 0, "order-8", "404 no_record "},
+		"may have expired":  {48 * time.Hour, 0, "order-8", "503 outcome_unknown 1"},
+		"pending":           {idem.RetainForever, 0, "order-7", "503 pending 1"},
+		"still being asked": {idem.RetainForever, 48 * time.Hour, "order-7", "503 outcome_unknown 30"},
+		"blank key":         {idem.RetainForever, 0, "", "400 key_invalid "},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			payments, outage := stores.Operation(t, "payments", stores.Memory(t), idem.AtLeastOnce, idem.WithRetention(test.retention)), errors.New("no reply")
+			charge := func(ctx context.Context, _ string) (bool, error) {
+				return idem.StepWithLookup(ctx, "charge", idem.Provider{KeyPurpose: "provider", SearchLag: time.Hour},
+					func(context.Context, string) (bool, error) { return false, outage },
+					func(context.Context, string) (bool, bool, error) { return false, false, outage })
+			}
+			pay, err := idem.Wrap(payments, "charge", idem.KeyOf(func(id string) string { return id }), charge, idem.UntilDone())
+			testenv.Must(t, err)
+			_, _ = pay(t.Context(), "order-7")
+			time.Sleep(test.age)
+			_, _ = pay(t.Context(), "order-7")
+
+			w := httptest.NewRecorder()
+			_, err = payments.ResultOf[bool](t.Context(), "charge", test.key)
+			idemhttp.WriteError(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/payment", http.NoBody), err)
+
+			var problem idemhttp.Problem
+			testenv.Must(t, json.Unmarshal(w.Body.Bytes(), &problem))
+			got := fmt.Sprintf("%d %s %s", w.Code, problem.Code, w.Header().Get("Retry-After"))
+			if got != test.want || w.Header().Get("Cache-Control") != "no-store" {
+				t.Errorf("%s: got %q and the headers %v, want %q, which isn't cached", name, got, w.Header(), test.want)
+			}
+		})
 	}
 }
 
