@@ -34,6 +34,17 @@ const (
 		CREATE TRIGGER saved AFTER UPDATE ON orders FOR EACH ROW EXECUTE FUNCTION count_save();`
 )
 
+// chargeOnly is a provider whose search is always down.
+type chargeOnly func(ctx context.Context, key string, order Order) (Receipt, error)
+
+func (f chargeOnly) Charge(ctx context.Context, key string, order Order) (Receipt, error) {
+	return f(ctx, key, order)
+}
+
+func (chargeOnly) Find(context.Context, string) (Receipt, bool, error) {
+	return Receipt{}, false, errNoReply
+}
+
 func chargeInTable(ctx context.Context, db *sql.DB, key string, order Order) (Receipt, error) {
 	_, err := db.ExecContext(ctx, "INSERT INTO charges VALUES ($1, $2) ON CONFLICT DO NOTHING", key, order.ID)
 	return Receipt{ID: key}, err
@@ -49,19 +60,22 @@ func serveUntilKilled(url string) error {
 
 	var arriving sync.WaitGroup
 	arriving.Add(ordersInFlight)
-	s := &shop{db: db, provider: func(ctx context.Context, key string, order Order) (Receipt, error) {
+	s := &shop{db: db, client: chargeOnly(func(ctx context.Context, key string, order Order) (Receipt, error) {
 		if order.Cents%2 == 0 {
 			must(chargeInTable(context.WithoutCancel(ctx), db, key, order))
 		}
 		arriving.Done()
 		select {}
-	}}
-	s.setUp(must(idemsql.Open(ctx, db)), idem.WithLeaseTTL(3*time.Second))
+	})}
+	withShortLease := must(idem.New("payments", must(idemsql.Open(ctx, db)), idem.AtLeastOnce,
+		idem.WithRetention(idem.RetainForever), idem.WithLeaseTTL(3*time.Second)))
+	pay := must(idem.Wrap(withShortLease, "charge", idem.KeyOf(func(o Order) string { return o.ID }), s.charge,
+		idem.UntilDone(), idem.WithInputFingerprint("Customer", "Cents")))
 
 	for i := range ordersInFlight {
 		go func() {
 			for { // a stall can cost a lease before the provider is reached
-				s.postPayment(httptest.NewRecorder(), newRequest(ctx, strconv.Itoa(i+1), "ann"))
+				s.handle(pay)(httptest.NewRecorder(), newRequest(ctx, strconv.Itoa(i+1), "ann"))
 				time.Sleep(100 * time.Millisecond)
 			}
 		}()
@@ -85,10 +99,10 @@ func TestSecondServerFinishesEveryPaymentOfAKilledOne(t *testing.T) {
 		return
 	}
 
-	s := &shop{db: db, provider: func(ctx context.Context, key string, order Order) (Receipt, error) {
+	s := &shop{db: db, client: chargeOnly(func(ctx context.Context, key string, order Order) (Receipt, error) {
 		return chargeInTable(ctx, db, key, order)
-	}}
-	s.setUp(must(idemsql.Open(t.Context(), db)))
+	})}
+	testenv.Must(t, s.setUp(t.Context(), must(idemsql.Open(t.Context(), db))))
 	for unpaid := ordersInFlight; unpaid > 0; time.Sleep(100 * time.Millisecond) {
 		testenv.Must(t, s.payments.Resume(resume.OneRound(t.Context())))
 		testenv.Must(t, db.QueryRowContext(t.Context(), "SELECT count(*) FROM orders WHERE paid IS NOT TRUE").Scan(&unpaid))

@@ -28,14 +28,14 @@ type payFunc = func(context.Context, Order) (Receipt, error)
 // release is one version of a service that moves from an earlier recipe.
 type release struct {
 	*shop
-	handle payFunc
+	take payFunc
 }
 
 // chargeAsBefore is the earlier recipes' call, which has its own record and provider key.
 func (s *shop) chargeAsBefore(ctx context.Context, order Order) (Receipt, error) {
 	return idem.Execute(ctx, "charge-"+order.ID, func(ctx context.Context) (Receipt, error) {
 		attempt, _ := idem.FromContext(ctx)
-		return s.provider(ctx, attempt.StepKey("charge"), order)
+		return s.client.Charge(ctx, attempt.StepKey("charge"), order)
 	}, idem.On(s.payments), idem.WithScope(order.Customer), idem.WithFingerprint(order, "Customer", "Cents"),
 		idem.WithWait(20*time.Second), idem.WithoutCancel())
 }
@@ -72,8 +72,9 @@ func releaseBeforeTheMove(t *testing.T, s *shop, store driver.Driver, hasJob boo
 	return release{s, s.payAsBefore(finishLater)}
 }
 
-func releaseWithBothRecipes(s *shop, store driver.Driver, hasJob bool) release {
-	s.setUp(store)
+func releaseWithBothRecipes(t *testing.T, s *shop, store driver.Driver, hasJob bool) release {
+	t.Helper()
+	testenv.Must(t, s.setUp(t.Context(), store))
 	payOld, usesNewRecipe := s.chargeAsBefore, markerInTheCharge(s.payments)
 	if hasJob {
 		payOld, usesNewRecipe = markerInTheJob(s)
@@ -145,8 +146,8 @@ func inMove(t *testing.T, hasJob bool, test func(*move)) {
 	synctest.Test(t, func(t *testing.T) {
 		m, store := &move{t: t, db: bubbledb.New(t), bank: newBank()}, stores.Memory(t)
 		must(m.db.ExecContext(t.Context(), schema))
-		m.before = releaseBeforeTheMove(t, &shop{db: m.db, provider: m.bank.charge}, store, hasJob)
-		m.after = releaseWithBothRecipes(&shop{db: m.db, provider: m.bank.charge}, store, hasJob)
+		m.before = releaseBeforeTheMove(t, &shop{db: m.db, client: m.bank}, store, hasJob)
+		m.after = releaseWithBothRecipes(t, &shop{db: m.db, client: m.bank}, store, hasJob)
 		test(m)
 
 		// synctest.Wait would return while a job sleeps until SQLite's lock is free.
@@ -161,7 +162,7 @@ func (m *move) begin(r release, state string) Order {
 	order := Order{ID: state, Customer: "ann", Cents: 500}
 	must(m.db.ExecContext(m.t.Context(), "INSERT INTO orders (id) VALUES ($1)", order.ID))
 	m.bank.set(func() { m.bank.declines[order.ID], m.bank.isSilent = state == "declined", state == "pending" })
-	_, _ = r.handle(m.t.Context(), order)
+	_, _ = r.take(m.t.Context(), order)
 	synctest.Wait()
 	m.bank.set(func() { m.bank.declines[order.ID], m.bank.isSilent = false, false })
 	return order
@@ -195,14 +196,14 @@ func (m *move) crossWith(state string, isRollback, hasJob bool) {
 	}
 	order := m.begin(first, state)
 	if hasJob { // only the job's key is shared by customers
-		_, _ = second.handle(t.Context(), Order{ID: order.ID, Customer: "ann after signing in", Cents: order.Cents})
+		_, _ = second.take(t.Context(), Order{ID: order.ID, Customer: "ann after signing in", Cents: order.Cents})
 	}
-	if _, err := second.handle(t.Context(), order); isRollback && !errors.Is(err, idem.ErrMismatch) {
+	if _, err := second.take(t.Context(), order); isRollback && !errors.Is(err, idem.ErrMismatch) {
 		t.Errorf("the release before the move returned %v, want ErrMismatch", err)
 	}
 	m.resume(second)
 	m.resume(m.after)
-	_, err := m.after.handle(t.Context(), order)
+	_, err := m.after.take(t.Context(), order)
 
 	wantErr, wantCharges, wantSaved := error(nil), 1, "paid"
 	if state == "declined" {
@@ -224,10 +225,10 @@ func TestReleasesThatRaceForAnOrderChargeItOnce(t *testing.T) {
 				order := Order{ID: fmt.Sprint("order-", i), Customer: "ann", Cents: 500}
 				var clicks sync.WaitGroup
 				for _, r := range []release{m.before, m.after, m.after, m.before}[i%2:] {
-					clicks.Go(func() { _, _ = r.handle(m.t.Context(), order) })
+					clicks.Go(func() { _, _ = r.take(m.t.Context(), order) })
 				}
 				clicks.Wait()
-				if _, err := m.after.handle(m.t.Context(), order); err != nil || m.bank.charges(order.ID) != 1 {
+				if _, err := m.after.take(m.t.Context(), order); err != nil || m.bank.charges(order.ID) != 1 {
 					m.t.Errorf("%s: got %v and %d charges, want one", order.ID, err, m.bank.charges(order.ID))
 				}
 			}
@@ -279,7 +280,7 @@ func (s *shop) routeByCutoff(
 		case created.Before(cutoff):
 			middleware(oldHandler).ServeHTTP(w, r)
 		default:
-			s.postPayment(w, r)
+			s.handle(s.pay)(w, r)
 		}
 	}
 	return route
@@ -294,7 +295,7 @@ func TestCutoffInFrontOfTheMiddlewareFinishesEachOrderWithItsOwnRecipe(t *testin
 				idemhttp.WithPrincipal(func(r *http.Request) (string, error) { return r.Header.Get("X-Customer"), nil })))
 			oldHandler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				attempt, _ := idem.FromContext(r.Context())
-				must(s.provider(r.Context(), attempt.StepKey("charge"), Order{ID: r.PathValue("id")}))
+				must(s.client.Charge(r.Context(), attempt.StepKey("charge"), Order{ID: r.PathValue("id")}))
 			})
 			created := map[string]time.Time{"order-9": time.Now(), "order-7": cutoff}
 			moved := s.routeByCutoff(cutoff, func(r *http.Request) (time.Time, error) { return created[r.PathValue("id")], nil }, middleware, oldHandler)
@@ -314,7 +315,7 @@ func TestCutoffInFrontOfTheMiddlewareFinishesEachOrderWithItsOwnRecipe(t *testin
 			told = append(told, click(moved, "order-9"), click(moved, "order-7"))
 
 			if want := []int{200, 503, 200, 200}; !slices.Equal(told, want) || s.bank.charges("order-9") != 1 || s.bank.charges("order-7") != 1 {
-				t.Errorf("%v: got %v and the charges %v, want %v and one for each order", guarantee, told, s.bank.orderOf, want)
+				t.Errorf("%v: got %v and the charges %v, want %v and one for each order", guarantee, told, s.bank.charged, want)
 			}
 		})
 	}

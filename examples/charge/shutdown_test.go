@@ -15,6 +15,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/suites/crowd"
@@ -26,34 +27,25 @@ const (
 	ordersAtShutdown = 20
 )
 
-// watchedListener reports when its server begins to shut down.
-type watchedListener struct {
-	net.Listener
-
-	onClose func()
-}
-
-func (l watchedListener) Close() error {
-	l.onClose()
-	return l.Listener.Close()
-}
-
 // serveUntilStopped prints its address, and then a line for each request to the provider, which doesn't
 // respond until the server is shutting down.
 func serveUntilStopped(url string) error {
 	ctx := context.Background()
 	db := must(sql.Open("pgx", url))
 	db.SetMaxOpenConns(10)
-	listener := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))
-	fmt.Println(listener.Addr())
+	server := &http.Server{Addr: "127.0.0.1:0", ReadTimeout: time.Minute, BaseContext: func(listener net.Listener) context.Context {
+		fmt.Println(listener.Addr())
+		return ctx
+	}}
 
 	stopping, stop := context.WithCancel(ctx)
-	s := &shop{db: db, provider: func(ctx context.Context, key string, order Order) (Receipt, error) {
+	s := &shop{db: db, client: chargeOnly(func(ctx context.Context, key string, order Order) (Receipt, error) {
 		fmt.Println(order.ID)
 		<-stopping.Done()
 		return chargeInTable(ctx, db, key, order)
-	}}
-	return s.serve(ctx, watchedListener{listener, stop})
+	})}
+	server.RegisterOnShutdown(stop)
+	return s.serve(ctx, server)
 }
 
 func TestServerFinishesItsPaymentsAfterSIGTERM(t *testing.T) {
