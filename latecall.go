@@ -17,7 +17,7 @@ const stillAskingText = "the function may have taken effect, and idem is still a
 func (c *call) PrepareLateCall(ctx context.Context, engineCall *engine.Call, late engine.LateCall) error {
 	// If no ordinary step was ever interrupted, a call of any age is safe, because an old lookup searches first.
 	noStepToLose := late.Note.CoversAllRuns && !late.Note.HasOpenStep
-	if !noStepToLose && c.op.mayHaveLostSteps(time.Since(time.UnixMicro(late.Generation))) {
+	if !noStepToLose && c.op.mayHaveLostSteps(late.Age) {
 		return nil
 	}
 	continues, err := steprecord.ReachedLookup(ctx, c.op.driver, engineCall.Key, late.Generation)

@@ -135,7 +135,7 @@ func TestLookupsNeverRepeatAPaymentOrReportAFalseFailure(t *testing.T) {
 			t.Run(fmt.Sprintf("charge and %s/keys %t", name, hasKeys), func(t *testing.T) {
 				t.Parallel()
 				Explore(t, func(p *Process) Call { return untilDone(p, test.build(p)) }, append(test.opts,
-					WithSecondFault(testenv.Size(2, 100)), WithLateRetry(20*day), SkipReconcileDelay(),
+					WithSecondFault(testenv.Size(2, 100)), WithLateRetry(20*day),
 					WithFailureError(func(err error) bool { return errors.As(err, new(*idem.ReplayedError)) }),
 					WithCheck(func(end End) error {
 						if end.Effects["charge"] > 1 || end.Effects[name] > 1 || end.Unknown && end.Effects["charge"] > 0 {
@@ -146,4 +146,18 @@ func TestLookupsNeverRepeatAPaymentOrReportAFalseFailure(t *testing.T) {
 			})
 		}
 	}
+}
+
+// After 30 days, the record of an interrupted step is gone, so the step looks new.
+func TestRetryAfterAYearRepeatsNeitherKindOfStep(t *testing.T) {
+	t.Parallel()
+	Explore(t, func(p *Process) Call {
+		charge, fee := laggingProvider{true, time.Hour}.request(p, "charge"), p.Effect("fee", KeyedFor(day))
+		return untilDone(p, func(ctx context.Context) (string, error) {
+			if _, err := charge(ctx); err != nil {
+				return "", err
+			}
+			return idem.Step(ctx, "fee", func(ctx context.Context) (string, error) { return send(ctx, fee) })
+		})
+	}, WithLateRetry(365*day))
 }

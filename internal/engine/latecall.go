@@ -22,6 +22,7 @@ type LateOrigin interface {
 // LateCall describes a call to [LateOrigin.PrepareLateCall].
 type LateCall struct {
 	Generation     int64
+	Age            time.Duration
 	Note           owner.Note // of the earlier runs
 	ReconcileAfter time.Duration
 }
@@ -31,7 +32,11 @@ func prepareLateCall(ctx context.Context, c *Call, generation int64, reconcileAf
 	if !ok || c.Notes == nil || c.Settings.Reconcile {
 		return nil
 	}
-	if err := origin.PrepareLateCall(ctx, c, LateCall{generation, c.Notes.read, reconcileAfter}); err != nil {
+	age := time.Since(time.UnixMicro(generation))
+	if simulation, ok := SimulationOf(ctx).(LookupSimulation); ok {
+		age += simulation.TimeSkipped(c.Key, generation)
+	}
+	if err := origin.PrepareLateCall(ctx, c, LateCall{generation, age, c.Notes.read, reconcileAfter}); err != nil {
 		return StoreProblem(ctx, err)
 	}
 	return nil
