@@ -49,13 +49,25 @@ func chargeWithLookup(client providerClient) payFunc {
 	}
 }
 
-func chargeWithFormerKey(client providerClient) payFunc {
+func chargeInStepWithFormerKey(client providerClient) payFunc {
 	return func(ctx context.Context, order Order) (Receipt, error) {
 		attempt, _ := idem.FromContext(ctx)
 		key := attempt.StepKey("provider") // as before, outside the step
-		return idem.StepWithLookup(ctx, "charge", cards,
+		receipt, err := idem.Step(ctx, "charge", func(ctx context.Context) (Receipt, error) {
+			return client.Charge(ctx, key, order)
+		})
+		return receipt, err
+	}
+}
+
+func lookUpFormerKey(client providerClient) payFunc {
+	return func(ctx context.Context, order Order) (Receipt, error) {
+		attempt, _ := idem.FromContext(ctx)
+		key := attempt.StepKey("provider") // as before, outside the step
+		receipt, err := idem.StepWithLookup(ctx, "charge", cards,
 			func(ctx context.Context, _ string) (Receipt, error) { return client.Charge(ctx, key, order) },
 			func(ctx context.Context, _ string) (Receipt, bool, error) { return client.Find(ctx, key) })
+		return receipt, err
 	}
 }
 
@@ -65,11 +77,13 @@ func TestPendingChargeIsMadeOnceAcrossTheDeploymentOfALookup(t *testing.T) {
 	t.Parallel()
 	for name, recipes := range map[string]struct {
 		before, after func(providerClient) payFunc
+		addsLookup    bool
 	}{
-		"from a step":        {func(c providerClient) payFunc { return inStep(chargeWithoutSteps(c)) }, chargeWithLookup},
-		"from without steps": {chargeWithoutSteps, chargeWithFormerKey},
+		"from a step": {func(c providerClient) payFunc { return inStep(chargeWithoutSteps(c)) }, chargeWithLookup, true},
+		"first deployment for a function without steps":  {chargeWithoutSteps, chargeInStepWithFormerKey, false},
+		"second deployment for a function without steps": {chargeInStepWithFormerKey, lookUpFormerKey, true},
 	} {
-		// Each request of the first two versions loses its reply, and the last one runs after the delay.
+		// The first two calls lose their replies, and the last one comes after the delay.
 		for _, order := range []string{"old old new", "old new new", "new old new", "new new old", "new new new"} {
 			for _, delay := range []time.Duration{time.Hour, 3 * day} {
 				t.Run(fmt.Sprint(name, "/", order, "/", delay), func(t *testing.T) {
@@ -89,7 +103,7 @@ func TestPendingChargeIsMadeOnceAcrossTheDeploymentOfALookup(t *testing.T) {
 						time.Sleep(2 * time.Hour)
 						_, err := versions[last].pay(t.Context(), annsOrder)
 
-						mayAwaitOperator := delay > day && order != "new new new" && errors.Is(err, idem.ErrOutcomeUnknown)
+						mayAwaitOperator := delay > day && (order != "new new new" || !recipes.addsLookup) && errors.Is(err, idem.ErrOutcomeUnknown)
 						if n := b.charges(annsOrder.ID); n != 1 || err != nil && !mayAwaitOperator {
 							t.Errorf("got %d charges and %v, want one charge that's finished, or unknown after the window", n, err)
 						}

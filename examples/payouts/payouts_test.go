@@ -49,7 +49,7 @@ func TestPayoutSurvivesEveryFault(t *testing.T) {
 
 	idemtest.Explore(t, build, withUnpaidRows(db), paidIfTransferred(db),
 		idemtest.WithFailureError(func(err error) bool { return errors.As(err, new(*idem.ReplayedError)) }),
-		idemtest.WithLateRetry(20*24*time.Hour), idemtest.SkipReconcileDelay())
+		idemtest.WithLateRetry(20*24*time.Hour))
 }
 
 // withUnpaidRows resets the table and the store before each schedule.

@@ -1,5 +1,6 @@
 // Command settle stages a provider's outage, and then settles the unknown payouts from the
-// provider's export.
+// provider's export. It's for a provider that has no search. If yours has one, use
+// idem.StepWithLookup instead, as examples/charge and examples/payouts do.
 //
 //	go run ./examples/settle
 //

@@ -57,6 +57,11 @@ func (pay cardProvider) Charge(ctx context.Context, key string, order Order) (Re
 	return Receipt{ID: id}, err
 }
 
+// Find fails, so a payment whose window ended stays unknown.
+func (cardProvider) Find(context.Context, string) (Receipt, bool, error) {
+	return Receipt{}, false, errors.New("the search is down")
+}
+
 func classifierAsInReadme() idem.OperationOption {
 	classify := idem.WithClassifier(func(err error) idem.FailureKind {
 		var refusal *ProviderError
@@ -85,7 +90,7 @@ func paymentsAsInReadme(store driver.Driver, extra ...idem.OperationOption) (*id
 // wrapAsInReadme has the code under "Wrap a function," which tools/docs compares with the README. The
 // caller chooses when to run Resume.
 func wrapAsInReadme(
-	ctx context.Context, store driver.Driver, cards cardProvider, extra ...idem.OperationOption,
+	ctx context.Context, store driver.Driver, provider cardProvider, extra ...idem.OperationOption,
 ) (func(context.Context, Order) (Receipt, error), *idem.Operation, error) {
 	payments, err := paymentsAsInReadme(store, extra...)
 	if err != nil {
@@ -95,12 +100,16 @@ func wrapAsInReadme(
 	if err != nil {
 		return nil, nil, err
 	}
-	provider := cards.Charge
+	cards := idem.Provider{
+		KeyPurpose:   "provider",
+		Deduplicates: true,
+		SearchLag:    time.Hour,
+	}
 	charge := func(ctx context.Context, order Order) (Receipt, error) {
 		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 		defer cancel()
-		attempt, _ := idem.FromContext(ctx)
-		return provider(ctx, attempt.StepKey("provider"), order)
+		send := func(ctx context.Context, key string) (Receipt, error) { return provider.Charge(ctx, key, order) }
+		return idem.StepWithLookup(ctx, "charge", cards, send, provider.Find)
 	}
 	pay, err := idem.Wrap(payments, "charge", idem.KeyOf(func(o Order) string { return o.ID }), charge,
 		idem.UntilDone(),
@@ -334,7 +343,9 @@ func TestReadmesLateRetryWaitsForItsOutcomeInsteadOfChargingAgain(t *testing.T) 
 
 		payments, err := paymentsAsInReadme(store)
 		testenv.Must(t, err)
-		testenv.Must(t, payments.Resolve(ctx, order.ID, idem.Succeeded(Receipt{ID: "ch-1"}), idem.WithScope("charge")))
+		seen, _, err := payments.Inspect(ctx, order.ID, idem.WithScope("charge"))
+		testenv.Must(t, err)
+		testenv.Must(t, payments.Resolve(ctx, order.ID, idem.Succeeded(Receipt{ID: "ch-1"}), idem.WithScope("charge"), idem.IfUnchanged(seen)))
 		receipt, err := chargeOnce(ctx, order)
 		if err != nil || receipt.ID != "ch-1" || charges.Load() != 1 {
 			t.Errorf("got %v, %v after %d charges; want the recorded receipt after 1", receipt, err, charges.Load())

@@ -32,6 +32,11 @@ func (f payFunc) Pay(_ context.Context, key string, cents int64) (string, error)
 	return f(key, cents)
 }
 
+// Find fails, as it would while the provider's search is down.
+func (payFunc) Find(context.Context, string) (string, bool, error) {
+	return "", false, forgetful.ErrTimeout
+}
+
 // biller has the guide's function, and the payment that it saved for each customer.
 type biller struct {
 	renew func(context.Context, Renewal) (bool, error)
@@ -67,10 +72,9 @@ func newBiller(provider payFunc) *biller {
 		if err != nil || cents == 0 {
 			return false, err
 		}
-		payment, err := idem.Step(ctx, "charge", func(ctx context.Context) (string, error) {
-			attempt, _ := idem.FromContext(ctx)
-			return provider.Pay(ctx, attempt.StepKey("provider"), cents)
-		})
+		cards := idem.Provider{KeyPurpose: "provider", Deduplicates: true, SearchLag: time.Hour}
+		send := func(ctx context.Context, key string) (string, error) { return provider.Pay(ctx, key, cents) }
+		payment, err := idem.StepWithLookup(ctx, "charge", cards, send, provider.Find)
 		if err != nil && !errors.Is(err, ErrDeclined) {
 			return false, err
 		}
@@ -184,8 +188,13 @@ func TestRenewalThatOutlastsItsWindowBlocksNoOtherAndContinuesOnceItsStepIsSettl
 		b.wantInvoices(t, map[string]string{"bob": "new payment"})
 
 		key, scope := idem.JoinKey(annsRenewal.Month, annsRenewal.Customer), idem.WithScope("renew")
-		testenv.Must(t, billing.Resolve(ctx, key, idem.Succeeded("found payment"), scope, idem.AtStep("charge")))
-		testenv.Must(t, billing.Resolve(ctx, key, idem.NotRun(), scope))
+		unchanged := func() idem.KeyOption {
+			seen, _, err := billing.Inspect(ctx, key, scope)
+			testenv.Must(t, err)
+			return idem.IfUnchanged(seen)
+		}
+		testenv.Must(t, billing.Resolve(ctx, key, idem.Succeeded("found payment"), scope, idem.AtStep("charge"), unchanged()))
+		testenv.Must(t, billing.Resolve(ctx, key, idem.NotRun(), scope, unchanged()))
 		b.runHour(t, store, annsRenewal)
 		b.wantInvoices(t, map[string]string{"ann": "found payment", "bob": "new payment"})
 	})

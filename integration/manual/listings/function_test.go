@@ -17,38 +17,38 @@ import (
 	"github.com/idem-go/idem/transports/idemhttp"
 )
 
-type Refund struct {
+type Parcel struct {
 	Customer, ID, Order string
-	Cents               int
+	Grams               int
 }
 
-var annsRefund = Refund{Customer: "ann", ID: "refund-1", Order: "order-7", Cents: 500}
+var annsParcel = Parcel{Customer: "ann", ID: "parcel-1", Order: "order-7", Grams: 500}
 
 // operationOfFunctionGuide returns the operation that the guide creates for its listings.
 func operationOfFunctionGuide(t *testing.T, store driver.Driver) *idem.Operation {
 	t.Helper()
-	refunds, err := idem.New("refunds", store, idem.AtLeastOnce,
+	labels, err := idem.New("labels", store, idem.AtLeastOnce,
 		idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour))
 	testenv.Must(t, err)
-	return refunds
+	return labels
 }
 
 func TestFunctionGuidesCallDoesNotPayALateRetry(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "protect-a-function.md", "function_test.go", `idem.New("refunds"`, "idem.WithScope(refund.Customer)")
+	wantListings(t, "protect-a-function.md", "function_test.go", `idem.New("labels"`, "idem.WithScope(parcel.Customer)")
 	synctest.Test(t, func(t *testing.T) {
-		ctx, store, bank, refund := t.Context(), stores.Memory(t), new(forgetful.Provider), annsRefund
+		ctx, store, bank, parcel := t.Context(), stores.Memory(t), new(forgetful.Provider), annsParcel
 		provider := func(_ context.Context, key string, _ int) (string, error) { return bank.Charge(key) }
 
 		wantLateCallRefused(t, bank, func() error {
-			refunds := operationOfFunctionGuide(t, store)
-			receipt, err := idem.Execute(ctx, refund.ID, func(ctx context.Context) (string, error) {
+			labels := operationOfFunctionGuide(t, store)
+			label, err := idem.Execute(ctx, parcel.ID, func(ctx context.Context) (string, error) {
 				attempt, _ := idem.FromContext(ctx)
-				return provider(ctx, attempt.StepKey("refund"), refund.Cents)
-			}, idem.On(refunds),
-				idem.WithScope(refund.Customer),
-				idem.WithFingerprint(refund, "Order", "Cents"))
-			return testenv.ErrorOf(receipt, err)
+				return provider(ctx, attempt.StepKey("label"), parcel.Grams)
+			}, idem.On(labels),
+				idem.WithScope(parcel.Customer),
+				idem.WithFingerprint(parcel, "Order", "Grams"))
+			return testenv.ErrorOf(label, err)
 		})
 	})
 }
@@ -57,16 +57,16 @@ func TestFunctionGuidesWrappedFunctionDoesNotPayALateRetry(t *testing.T) {
 	t.Parallel()
 	wantListings(t, "protect-a-function.md", "function_test.go", "idem.Wrap(")
 	synctest.Test(t, func(t *testing.T) {
-		ctx, store, provider, refund := t.Context(), stores.Memory(t), new(forgetful.Provider), annsRefund
-		sendRefund := func(ctx context.Context, _ Refund) (string, error) { return chargeWithStepKey(provider)(ctx) }
+		ctx, store, provider, parcel := t.Context(), stores.Memory(t), new(forgetful.Provider), annsParcel
+		buyLabel := func(ctx context.Context, _ Parcel) (string, error) { return chargeWithStepKey(provider)(ctx) }
 
 		wantLateCallRefused(t, provider, func() error {
-			refunds := operationOfFunctionGuide(t, store)
-			key := idem.KeyOf(func(r Refund) string { return idem.JoinKey(r.Customer, r.ID) })
-			refundOnce, err := idem.Wrap(refunds, "refund", key, sendRefund, idem.WithInputFingerprint("Order", "Cents"))
+			labels := operationOfFunctionGuide(t, store)
+			key := idem.KeyOf(func(p Parcel) string { return idem.JoinKey(p.Customer, p.ID) })
+			buyOnce, err := idem.Wrap(labels, "label", key, buyLabel, idem.WithInputFingerprint("Order", "Grams"))
 			testenv.Must(t, err)
-			receipt, err := refundOnce(ctx, refund)
-			return testenv.ErrorOf(receipt, err)
+			label, err := buyOnce(ctx, parcel)
+			return testenv.ErrorOf(label, err)
 		})
 	})
 }

@@ -47,10 +47,9 @@ func startSaga(ctx context.Context, t *testing.T, store driver.Driver, provider 
 			return 0, err
 		}
 
-		payment, err := idem.Step(ctx, "pay", func(ctx context.Context) (string, error) {
-			attempt, _ := idem.FromContext(ctx)
-			return provider.Pay(ctx, attempt.StepKey("provider"), p.Cents)
-		})
+		bank := idem.Provider{KeyPurpose: "provider", Deduplicates: true, SearchLag: time.Hour}
+		send := func(ctx context.Context, key string) (string, error) { return provider.Pay(ctx, key, p.Cents) }
+		payment, err := idem.StepWithLookup(ctx, "pay", bank, send, provider.Find)
 		if errors.Is(err, ErrDeclined) {
 			release := func(ctx context.Context) (int64, error) {
 				return debit(ctx, p.Customer, -p.Cents)
@@ -88,7 +87,7 @@ func startSaga(ctx context.Context, t *testing.T, store driver.Driver, provider 
 	return payOutOnce
 }
 
-// If Resume came first, it would give up on the call by itself, so this service restarts without
+// If Resume came first, it would look up the payment by itself, so this service restarts without
 // it.
 func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 	t.Parallel()
@@ -99,7 +98,7 @@ func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 		stopped, stop := context.WithCancel(t.Context())
 		stop()
 
-		for _, want := range []error{idem.ErrPending, idem.ErrOutcomeUnknown} {
+		for _, want := range []error{idem.ErrPending, nil} {
 			payOutOnce := startSaga(stopped, t, account.store, provider)
 			wantError(t, testenv.ErrorOf(payOutOnce(t.Context(), annsPayout)), want)
 			time.Sleep(forgetful.LateRetry)

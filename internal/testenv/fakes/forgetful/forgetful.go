@@ -3,6 +3,7 @@
 package forgetful
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"sync"
@@ -54,6 +55,14 @@ func (p *Provider) Charge(key string) (id string, err error) {
 		return "", ErrTimeout
 	}
 	return id, nil
+}
+
+// Find searches for the key's latest charge, even if the provider no longer deduplicates by that key.
+func (p *Provider) Find(_ context.Context, key string) (id string, found bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	latest, found := p.byKey[key]
+	return latest.id, found, nil
 }
 
 // Charges returns how many charges the provider made.

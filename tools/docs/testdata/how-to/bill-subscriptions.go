@@ -22,7 +22,8 @@ var (
 	key         idem.KeyFunc[Renewal]
 	renewOnce   func(context.Context, Renewal) (bool, error)
 	provider    struct {
-		Pay func(context.Context, string, int64) (string, error)
+		Pay  func(context.Context, string, int64) (string, error)
+		Find func(context.Context, string) (string, bool, error)
 	}
 	customers []string
 	zone      *time.Location

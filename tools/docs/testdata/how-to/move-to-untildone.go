@@ -20,5 +20,8 @@ var (
 	createdAt  func(*http.Request) (time.Time, error)
 	middleware func(http.Handler) http.Handler
 	oldHandler http.Handler
-	s          struct{ postPayment http.HandlerFunc }
+	s          struct {
+		pay    func()
+		handle func(func()) http.HandlerFunc
+	}
 )

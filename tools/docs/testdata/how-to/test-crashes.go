@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -38,16 +37,14 @@ var (
 	refund           func(http.ResponseWriter, *http.Request) error
 )
 
-type (
-	Order   struct{}
-	Receipt struct{ ID string }
-)
+type simulatedProvider struct{ charge *idemtest.Effect }
 
 type shop struct {
 	db       *sql.DB
-	provider func(context.Context, string, Order) (Receipt, error)
+	client   simulatedProvider
 	payments *idem.Operation
+	pay      func()
 }
 
-func (*shop) setUp(driver.Driver, ...idem.OperationOption)
-func (*shop) postPayment(http.ResponseWriter, *http.Request)
+func (*shop) setUp(context.Context, driver.Driver) error
+func (*shop) handle(func()) http.HandlerFunc

@@ -19,14 +19,15 @@ var (
 	ctx         context.Context
 	store       driver.Driver
 	ledger      *idem.Operation
-	payments    *idem.Operation
+	transfers   *idem.Operation
 	ErrDeclined error
 	ErrFunds    error
 	debit       func(context.Context, string, int64) (int64, error)
 	provider    struct {
-		Pay func(context.Context, string, int64) (string, error)
+		Pay  func(context.Context, string, int64) (string, error)
+		Find func(context.Context, string) (string, bool, error)
 	}
-	err    error
-	payout Payout
-	book   func(context.Context, Payout, string) (int64, error)
+	err  error
+	p    Payout
+	book func(context.Context, Payout, string) (int64, error)
 )
