@@ -149,9 +149,9 @@ func TestLookupsNeverRepeatAPaymentOrReportAFalseFailure(t *testing.T) {
 }
 
 // After 30 days, the record of an interrupted step is gone, so the step looks new.
-func TestRetryAfterAYearRepeatsNeitherKindOfStep(t *testing.T) {
+func TestRetryAfterAYearRepeatsNeitherKindOfStep(t *testing.T) { //nolint:tparallel // Explore runs its schedules in order
 	t.Parallel()
-	Explore(t, func(p *Process) Call {
+	build := func(p *Process) Call {
 		charge, fee := laggingProvider{true, time.Hour}.request(p, "charge"), p.Effect("fee", KeyedFor(day))
 		return untilDone(p, func(ctx context.Context) (string, error) {
 			if _, err := charge(ctx); err != nil {
@@ -159,5 +159,6 @@ func TestRetryAfterAYearRepeatsNeitherKindOfStep(t *testing.T) {
 			}
 			return idem.Step(ctx, "fee", func(ctx context.Context) (string, error) { return send(ctx, fee) })
 		})
-	}, WithLateRetry(365*day))
+	}
+	Explore(t, build, WithLateRetry(365*day))
 }

@@ -7,11 +7,13 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -68,6 +70,15 @@ func TestServerFinishesItsPaymentsAfterSIGTERM(t *testing.T) {
 		return lines.Text()
 	}
 	address := nextLine()
+
+	status := must(http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/orders/1/payment", http.NoBody))
+	status.Header.Set("X-Customer", "ann")
+	unpaid, err := http.DefaultClient.Do(status)
+	testenv.Must(t, err)
+	defer unpaid.Body.Close()
+	if body := string(must(io.ReadAll(unpaid.Body))); !strings.Contains(body, "no_record") {
+		t.Errorf("got %s %s for the status of an unpaid order, want no_record", unpaid.Status, body)
+	}
 
 	var clients sync.WaitGroup
 	for i := range ordersAtShutdown {

@@ -19,8 +19,9 @@ const schema = `CREATE TABLE IF NOT EXISTS payouts (id VARCHAR(64) PRIMARY KEY, 
 
 // Payout is a row of the payouts table. Never change one, or reuse its ID.
 type Payout struct {
-	ID, Account string
-	Cents       int64
+	ID      string `db:"id"`
+	Account string `db:"account"`
+	Cents   int64  `db:"cents"`
 }
 
 // Transfer is stored forever, so keep personal data out of it.
