@@ -57,14 +57,7 @@ func failOver(t *testing.T, group *group, g idem.Guarantee, wait bool) {
 	load{callers: callers, op: op, disturb: func() {
 		for range (size() + 4) / 5 {
 			time.Sleep(300 * time.Millisecond)
-			old := group.master()
-			old.kill()
-			for group.master() == nil {
-				time.Sleep(20 * time.Millisecond)
-			}
-			time.Sleep(300 * time.Millisecond)
-			old.start()
-			group.awaitReplicas()
+			group.replaceMaster()
 		}
 	}}.run(t).check(t, limit)
 }
@@ -87,6 +80,19 @@ func (g *group) master() *server {
 		}
 	}
 	return nil
+}
+
+// replaceMaster kills the master, and starts it again once a replica has been promoted.
+func (g *group) replaceMaster() {
+	g.t.Helper()
+	old := g.master()
+	old.kill()
+	for g.master() == nil {
+		time.Sleep(20 * time.Millisecond)
+	}
+	time.Sleep(300 * time.Millisecond)
+	old.start()
+	g.awaitReplicas()
 }
 
 // awaitReplicas waits until every node is up and every replica is connected.
