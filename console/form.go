@@ -33,6 +33,7 @@ type changeForm struct {
 	Step                   string // the step's name, for actionStepSucceeded and actionStepFailed
 	Why                    string
 	Fence                  int64 // the record's fence when the user saw it
+	CheckedFence           int64 // the fence that the user saw before they asked the provider; see [admin.Record.CheckFenceGiven]
 	Status                 admin.Status
 	Revision               string // see [admin.Record]
 	Replace                bool   // the user replaces an outcome that the record or step already has
@@ -46,13 +47,14 @@ func readForm(r *http.Request) changeForm {
 		return strings.TrimSpace(strings.ReplaceAll(r.PostForm.Get(name), "\r\n", "\n"))
 	}
 	fence, _ := strconv.ParseInt(text("fence"), 10, 64) // a malformed fence becomes 0, which matches no record
+	checkedFence, _ := strconv.ParseInt(text("checked"), 10, 64)
 	return changeForm{
 		Action: text("action"), Result: text("result"), Failure: text("failure"), Why: text("why"),
 		Code: text("code"), Headers: text("headers"), Body: strings.ReplaceAll(r.PostForm.Get("body"), "\r\n", "\n"),
 		Step: r.PostForm.Get("step"), ErrorName: text("error"), ErrorFields: text("fields"),
 		Fence: fence, Status: admin.Status(text("status")), Revision: text("revision"),
 		Replace: text("replace") != "", Override: text("override") != "", Unsent: text("unsent") != "",
-		SkipSteps: text("skip") != "",
+		SkipSteps: text("skip") != "", CheckedFence: checkedFence,
 	}
 }
 
@@ -66,6 +68,10 @@ func (f changeForm) IsForStep() bool {
 	return f.Action == actionStepSucceeded || f.Action == actionStepFailed
 }
 
+func (f changeForm) hasFinding() bool {
+	return f.Action != actionForget && f.Action != actionRetry && f.Action != actionRetryAll
+}
+
 // finding is the outcome that a form records, if it records one.
 type finding struct {
 	ofCall admin.Finding
@@ -75,7 +81,7 @@ type finding struct {
 // toFinding validates the form. Its errors are shown to the user.
 func (f changeForm) toFinding() (found finding, err error) {
 	switch {
-	case f.Action == actionForget, f.Action == actionRetry, f.Action == actionRetryAll:
+	case !f.hasFinding():
 	case f.IsForStep():
 		found.ofStep, err = f.toStepFinding()
 		found.ofStep.Replace, found.ofStep.Unchecked = f.Replace, f.Override

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -37,4 +38,17 @@ func changeSinceSeen(now *admin.Record, f changeForm, query url.Values) error {
 		return nil
 	}
 	return now.CheckUnchanged(seen)
+}
+
+// checkFence has the user enter the fence of a call with a lookup. The form's own fence won't do, because
+// they may have loaded the page after they asked the provider.
+func (f changeForm) checkFence(now *admin.Record) error {
+	if !f.hasFinding() {
+		return nil
+	}
+	err := now.CheckFenceGiven(f.CheckedFence)
+	if errors.Is(err, admin.ErrNeedsFence) {
+		return fmt.Errorf("%w; enter the fence that you saw before you checked with the provider", err)
+	}
+	return err
 }

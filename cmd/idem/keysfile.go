@@ -4,6 +4,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -54,4 +55,15 @@ func (l keyLine) readings() []string {
 		keys = append(keys, cells[0])
 	}
 	return keys
+}
+
+// cutFence splits a line of the form "KEY fence=FENCE". It returns any other line as it is, with 0. The
+// fence isn't a column of its own, because a spreadsheet would round such a long number.
+func (l keyLine) cutFence() (keyLine, int64) {
+	key, digits, _ := strings.CutLast(l.text, " fence=")
+	fence, err := strconv.ParseInt(strings.TrimSpace(digits), 10, 64)
+	if err != nil {
+		return l, 0
+	}
+	return keyLine{number: l.number, text: key}, fence
 }

@@ -19,7 +19,8 @@ import (
 const keysFileHelp = `--keys-file records one outcome for many keys, each of which you checked against the provider. Write one key on each
 line, without a header. resolve shows their records first, and changes none unless every line selects exactly one
 unknown outcome. If tenants share a key, narrow the search with --operation and --scope, giving the first scopes or all.
-Every key receives the same result, so record a success that has an ID of its own by its key instead.`
+For a call with a lookup, write "KEY fence=FENCE", with the fence that you saw before you checked. Every key receives
+the same result, so record a success that has an ID of its own by its key instead.`
 
 // reviewedKey is a record that a line selected, along with what to record for it.
 type reviewedKey struct {
@@ -78,7 +79,7 @@ func (c *resolveFlags) reviewKeys(cmd *cobra.Command, s *admin.Store, file keysF
 	)
 	seen := map[string]bool{}
 	for _, line := range file.lines {
-		listed, err := line.selectFrom(unknown)
+		listed, fence, err := line.selectWithFence(unknown)
 		if err != nil {
 			problems = append(problems, line.problem(err))
 			continue
@@ -89,7 +90,7 @@ func (c *resolveFlags) reviewKeys(cmd *cobra.Command, s *admin.Store, file keysF
 		seen[listed.Stored.ID] = true
 
 		k := reviewedKey{line: line}
-		if k.record, err = showIfCheckedSince(cmd, s, listed, file.savedAt); err == nil {
+		if k.record, err = showIfCheckedSince(cmd, s, listed, file.savedAt, fence); err == nil {
 			k.review, err = s.Review(cmd.Context(), &k.record, finding, admin.Audience(!c.change.yes))
 		}
 		if err != nil {
@@ -124,6 +125,16 @@ func (c *resolveFlags) listUnknownByID(cmd *cobra.Command, s *admin.Store) (map[
 	return byID, nil
 }
 
+// selectWithFence is like [keyLine.selectFrom], and also returns the line's fence, or 0 if it has none.
+func (l keyLine) selectWithFence(unknownByID map[string][]*admin.Record) (_ *admin.Record, fence int64, _ error) {
+	r, err := l.selectFrom(unknownByID)
+	if errors.Is(err, admin.ErrNotUnknown) { // otherwise, what looks like a fence is part of the key
+		l, fence = l.cutFence()
+		r, err = l.selectFrom(unknownByID)
+	}
+	return r, fence, err
+}
+
 // selectFrom returns the only unknown outcome that the line can mean.
 func (l keyLine) selectFrom(unknownByID map[string][]*admin.Record) (*admin.Record, error) {
 	matches := map[*admin.Record]bool{}
@@ -144,12 +155,17 @@ func (l keyLine) selectFrom(unknownByID map[string][]*admin.Record) (*admin.Reco
 
 // showIfCheckedSince reads a record, but refuses one that ran after the file was saved. Otherwise, using the
 // same file twice could record a retry, or another tenant's payment with the same key, as not run.
-func showIfCheckedSince(cmd *cobra.Command, s *admin.Store, listed *admin.Record, savedAt time.Time) (admin.Record, error) {
+func showIfCheckedSince(cmd *cobra.Command, s *admin.Store, listed *admin.Record, savedAt time.Time, fence int64) (admin.Record, error) {
 	r, err := s.Show(cmd.Context(), listed.Stored)
+	if err == nil {
+		err = r.CheckFenceGiven(fence)
+	}
 	switch {
+	case errors.Is(err, admin.ErrNeedsFence):
+		return r, fmt.Errorf(`%w; %s write the line as "KEY fence=FENCE"`, err, noteFenceHint)
 	case err != nil:
 		return r, err
-	case r.ClaimedAt.After(savedAt):
+	case r.ClaimedAt.After(savedAt), r.MayHaveRunAgainSince(savedAt):
 		return r, fmt.Errorf("its last run began after the file was saved: %w", admin.ErrChanged)
 	}
 	return r, r.CheckUnchanged(*listed)
