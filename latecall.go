@@ -36,6 +36,8 @@ func (c *call) PrepareLateCall(ctx context.Context, engineCall *engine.Call, lat
 	return nil
 }
 
+func (c *call) isLate() bool { return c.wrapInfo != nil && c.wrapInfo.isLate }
+
 // mayHaveLostSteps reports whether an interrupted step's record may have expired in a call of this age. That
 // step would look new, and so run again.
 func (op *Operation) mayHaveLostSteps(age time.Duration) bool {

@@ -52,9 +52,9 @@ func chargeWithLookup(client providerClient) payFunc {
 func chargeInStepWithFormerKey(client providerClient) payFunc {
 	return func(ctx context.Context, order Order) (Receipt, error) {
 		attempt, _ := idem.FromContext(ctx)
-		key := attempt.StepKey("provider") // as before, outside the step
+		key := func() string { return attempt.StepKey("provider") } // as before, from the function's Attempt
 		receipt, err := idem.Step(ctx, "charge", func(ctx context.Context) (Receipt, error) {
-			return client.Charge(ctx, key, order)
+			return client.Charge(ctx, key(), order)
 		})
 		return receipt, err
 	}
@@ -63,10 +63,10 @@ func chargeInStepWithFormerKey(client providerClient) payFunc {
 func lookUpFormerKey(client providerClient) payFunc {
 	return func(ctx context.Context, order Order) (Receipt, error) {
 		attempt, _ := idem.FromContext(ctx)
-		key := attempt.StepKey("provider") // as before, outside the step
+		key := func() string { return attempt.StepKey("provider") } // as before, from the function's Attempt
 		receipt, err := idem.StepWithLookup(ctx, "charge", cards,
-			func(ctx context.Context, _ string) (Receipt, error) { return client.Charge(ctx, key, order) },
-			func(ctx context.Context, _ string) (Receipt, bool, error) { return client.Find(ctx, key) })
+			func(ctx context.Context, _ string) (Receipt, error) { return client.Charge(ctx, key(), order) },
+			func(ctx context.Context, _ string) (Receipt, bool, error) { return client.Find(ctx, key()) })
 		return receipt, err
 	}
 }

@@ -34,10 +34,13 @@ type Note struct {
 	// IsMixed means that a later attempt of that step had no lookup, so a search may miss its request.
 	IsMixed bool
 
+	// MayHaveSent means that a run may have sent a request outside of steps. For a call, that's a run that
+	// left neither a step nor a note, and for a step with a lookup, any run before its first attempt.
+	MayHaveSent bool
+
 	// These describe only a call.
 	CoversAllRuns bool // the note accounts for every run; only a release can store that, because a run may crash
 	HasOpenStep   bool // a step without a lookup may have been interrupted
-	MayHaveSent   bool // a run left neither a step nor a note, so it may have sent a request outside of steps
 }
 
 // noteLetters stand for the result of [Note.flags]. They're stored, so only ever append to them.

@@ -12,7 +12,7 @@ type Receipt struct{ ID string }
 
 var (
 	ctx    context.Context
-	key    string
+	key    func() string
 	order  Order
 	cards  idem.Provider
 	client struct {

@@ -272,3 +272,23 @@ func TestSuccessThatAbandonsALookupIsUnknown(t *testing.T) {
 		history{runs: []function{inOrder(fee, cards.charge())}, want: paid}.play(t, store, "new step")
 	})
 }
+
+// A lookup may give up on an old order because it found nothing.
+func TestSearchThatMayMissARequestCannotDecline(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		cards := newCardProvider(losingRequests)
+		s := deploy(t, store, func(ctx context.Context) error {
+			giveUp := func(context.Context, string) (bool, bool, error) { return false, false, errDeclined }
+			return testenv.ErrorOf(idem.StepWithLookup(ctx, "charge", cards.provider("provider"), cards.send, giveUp))
+		})
+		s.wantResponse(pending)
+		cards.set(losingReplies)
+		deploy(t, store, step("charge", cards.request)).wantResponse(pending)
+
+		time.Sleep(3 * day)
+		s.wantResponse(unknown)
+		cards.wantPayments(t, 1)
+	})
+}
