@@ -110,7 +110,7 @@ func newDatabase(t *testing.T, server testenv.Name) addresses {
 
 func TestFiveThousandSellersArePaidOnceThroughAnOutageAndAKill(t *testing.T) {
 	t.Parallel()
-	testenv.SkipUnlessMore(t, "it waits for minutes, until lost replies are settled")
+	testenv.SkipUnlessAll(t, "it waits for minutes, until lost replies are settled")
 	if runtime.GOOS == "windows" {
 		t.Skip("Windows has no SIGTERM")
 	}
