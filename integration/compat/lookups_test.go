@@ -16,6 +16,7 @@ func TestReleaseContinuesCallsWithNotes(t *testing.T) {
 		"call that noted its key": {"unknown", "failed"},
 		"lookup that timed out":   {"paid; needs a fence: true", "paid; needs a fence: false"},
 		"lookup after its window": {"unknown; marked: true", "unknown; marked: true"},
+		"lookup in a second run":  {"paid", "paid"},
 	} {
 		t.Run(scenario, func(t *testing.T) {
 			t.Parallel()

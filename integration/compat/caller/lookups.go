@@ -15,6 +15,7 @@ var ofLookups = map[string]scenario{
 	"call that noted its key": callThatNotedItsKey,
 	"lookup that timed out":   lookupThatTimedOut,
 	"lookup after its window": lookupAfterItsWindow,
+	"lookup in a second run":  lookupInASecondRun,
 	"check before a charge":   checkBeforeACharge,
 	"timeout before a charge": timeoutBeforeACharge,
 }
@@ -115,6 +116,23 @@ func lookupThatTimedOut(ctx context.Context, p *play) string {
 	})
 	needsFence := !p.first && errors.Is(op.Resolve(ctx, p.key, idem.NotRun(), idem.WithScope("pay")), idem.ErrConfig)
 	return fmt.Sprintf("%s; needs a fence: %v", pay(ctx), needsFence)
+}
+
+// lookupInASecondRun leaves a step with a lookup, whose note says that an earlier run may have sent a request
+// outside of steps.
+func lookupInASecondRun(ctx context.Context, p *play) string {
+	reachesStep := !p.first
+	_, pay := p.payUntilDone(endlessWindow, func(ctx context.Context) (string, error) {
+		if !reachesStep {
+			return "", context.DeadlineExceeded
+		}
+		return chargeStep(ctx, "provider", p.sendAndLoseReply)
+	})
+	if p.first {
+		pay(ctx)
+		reachesStep = true
+	}
+	return pay(ctx)
 }
 
 // lookupAfterItsWindow leaves the hold of a call that is still asking.
