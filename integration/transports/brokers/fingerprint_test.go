@@ -190,8 +190,8 @@ func TestPasswordInAMessagesContentIsHashedSlowly(t *testing.T) {
 	}
 }
 
+//nolint:paralleltest // it would wait for the other test's turns to hash, and be refused on a slow machine
 func TestMessageWithAPasswordMatchesTheFastHashOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
 	op, compared := stores.Operation(t, "signups", spy.New(t), idem.AtLeastOnce), idem.WithInputFingerprint("Body")
 	signup := amqp.Delivery{Body: []byte(`{"password":"hunter2"}`)}
 	earlier, err := idem.Wrap(op, "create", sameKey[amqp.Delivery], func(context.Context, amqp.Delivery) (struct{}, error) { return struct{}{}, nil }, compared)
