@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -21,8 +22,28 @@ type spellings struct {
 	mux     http.ServeMux           // the routes in lowercase; used only for matching
 	byLower map[string]*servedRoute // by the patterns in mux
 
-	newHandler func(Policy) (http.Handler, error)
-	fallbacks  sync.Map // a *fallback for each routePair that a request has needed
+	protect   func(Policy) (http.Handler, *idem.Operation, error) // see [Gateway.newPolicyHandler]
+	fallbacks sync.Map                                            // a *fallback for each routePair that a request has needed
+
+	mu  sync.Mutex
+	ops []*idem.Operation // of the fallbacks
+}
+
+func (s *spellings) newHandler(p Policy) (http.Handler, error) {
+	h, op, err := s.protect(p)
+	if op != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.ops = append(s.ops, op)
+	}
+	return h, err
+}
+
+// operations returns those that the fallbacks have created so far.
+func (s *spellings) operations() []*idem.Operation {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.ops)
 }
 
 // routePair is the route that a request matches as it was sent, which may be nil, and the one that it

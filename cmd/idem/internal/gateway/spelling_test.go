@@ -1,11 +1,14 @@
 package gateway_test
 
 import (
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"sync/atomic"
 	"testing"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
@@ -72,5 +75,41 @@ func TestOtherSpellingBesideACatchAllFindsItsRoutesOwnKey(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// stallingStore can't store outcomes until isHealthy is set.
+type stallingStore struct {
+	driver.Driver
+
+	isHealthy atomic.Bool
+}
+
+func (s *stallingStore) Unwrap() driver.Driver { return s.Driver }
+
+func (s *stallingStore) Complete(ctx context.Context, p driver.CompleteParams) (driver.CompleteResult, error) {
+	if !s.isHealthy.Load() {
+		return driver.CompleteResult{}, errors.New("connection refused")
+	}
+	return s.Driver.Complete(ctx, p)
+}
+
+func TestShutdownReportsTheUnstoredOutcomeOfEverySpelling(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"/payments", "/Payments/"} {
+		t.Run(path, func(t *testing.T) {
+			t.Parallel()
+			store := &stallingStore{Driver: stores.Memory(t)}
+			defer store.isHealthy.Store(true)
+			s := serve(t, "drain: 100ms\nroutes: [{match: POST /payments, guarantee: at-most-once, lease: 1s}]", store, numbering())
+
+			request := "POST " + path + " HTTP/1.1\r\nHost: shop\r\nContent-Length: 0\r\n" + key + "\r\n\r\n"
+			if _, _, body := finalResponse(t, begin(t, s.url, request)); body != "run 1" {
+				t.Fatalf("got %q, want the service's response", body)
+			}
+			if s.stop() == nil {
+				t.Error("the gateway stopped without an error, although an outcome wasn't stored")
+			}
+		})
 	}
 }
