@@ -20,11 +20,15 @@ import (
 type keylessBank struct {
 	mu       sync.Mutex
 	payments map[string]int
+	wasPaid  chan struct{} // closed at the first payment
 }
 
 func (b *keylessBank) send(_ context.Context, key string) (bool, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if len(b.payments) == 0 {
+		close(b.wasPaid)
+	}
 	if b.payments[key]++; b.payments[key] == 1 {
 		return false, errors.New("no response")
 	}
@@ -45,7 +49,7 @@ func TestLookupsPayOnceThroughAFailover(t *testing.T) {
 	for name, start := range map[string]func(testing.TB) *group{"Sentinel": sentinelGroup, "cluster": clusterGroup} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			group, bank := start(t), &keylessBank{payments: map[string]int{}}
+			group, bank := start(t), &keylessBank{payments: map[string]int{}, wasPaid: make(chan struct{})}
 			s := setupOn(t, dial(t, group.options), idemredis.WithWaitReplicas(group.replicas, time.Second))
 			op := stores.Operation(t, "payouts", s.Store, idem.AtLeastOnce, idem.WithLeaseTTL(2*time.Second))
 			pay, err := idem.Wrap(op, "pay", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (bool, error) {
@@ -65,7 +69,7 @@ func TestLookupsPayOnceThroughAFailover(t *testing.T) {
 					}
 				})
 			}
-			time.Sleep(100 * time.Millisecond)
+			<-bank.wasPaid
 			group.replaceMaster()
 			payouts.Wait()
 
