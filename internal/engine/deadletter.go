@@ -13,9 +13,9 @@ import (
 // needs its key back after one. The store therefore keeps it for [traits.DeadLetterRetention], and its
 // [LastFailure] says for how much of that time a new job may replace it.
 
-// prepareDeadLetter copies a job's input before p overwrites it, and extends p unless the program
-// chose a retention, as the function did if isChosen. If it returns false, the job has to stay unfinished, because its record holds the
-// only copy.
+// prepareDeadLetter copies a job's input before p overwrites it, and extends p unless the program chose a
+// retention. isChosen means that the function chose one with Attempt.Retain. If prepareDeadLetter returns
+// false, the job has to stay unfinished, because its record holds the only copy.
 func (e *Engine) prepareDeadLetter(ctx context.Context, c *Call, granted *driver.ClaimResult, p *driver.CompleteParams, isChosen bool) bool {
 	letter := LastFailure{Fence: granted.Fence, Input: granted.Input}
 	if !isChosen && !c.Settings.HasRetention && c.Settings.FailureRetention == 0 {
