@@ -34,30 +34,16 @@ func (r Runner) RunHaltable(f func()) error {
 	return err
 }
 
-func (t *Tracker) noteLookup() {
+func (t *Tracker) hasRunningStep() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.notes.askedOutsideStep && !t.notes.reachedLookup {
-		t.notes.keyPrecedesLookup.Store(true)
-	}
-	t.notes.reachedLookup = true
+	return t.notes.running > 0
 }
 
-// admitKey reports whether a late run's key is for a step. That includes a lookup that hasn't begun, if
-// this process has seen the function ask for a key ahead of one.
-func (t *Tracker) admitKey() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := t.notes
-	isForLookup := !n.reachedLookup && n.keyPrecedesLookup.Load()
-	n.usesFormerKey = n.usesFormerKey || isForLookup
-	return isForLookup || n.running > 0
-}
-
-// HaltUnlessInStep returns only if the key is for a step, or the run has ended. Otherwise, it cancels the
+// HaltUnlessInStep returns only if a step is running, or the run has ended. Otherwise, it cancels the
 // run, refuses its later steps, and ends the calling goroutine.
 func (r Runner) HaltUnlessInStep() {
-	if r.Tracker.admitKey() || r.Run.Ended() {
+	if r.Tracker.hasRunningStep() || r.Run.Ended() {
 		return
 	}
 

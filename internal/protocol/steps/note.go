@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
@@ -27,11 +26,8 @@ type runNotes struct {
 	lookups  int                  // how many of those have a lookup
 	ordinary int                  // how many attempts of steps without a lookup haven't succeeded
 
-	usesFormerKey     bool // a step with a lookup may send a key from the function's own Attempt
-	askedOutsideStep  bool
-	reachedLookup     bool
-	haltedBy          error        // see [Runner.HaltUnlessInStep]
-	keyPrecedesLookup *atomic.Bool // see [Runner.BeginRun]
+	usesFormerKey bool  // a step with a lookup may send a key from the function's own Attempt
+	haltedBy      error // see [Runner.HaltUnlessInStep]
 
 	missesRun bool // the earlier note didn't cover all runs
 
@@ -40,9 +36,7 @@ type runNotes struct {
 }
 
 // BeginRun prepares for a run of an UntilDone function. Call [Runner.EndRun] once that returns.
-// keyPrecedesLookup belongs to the function, and is set once one of this process's runs asked for a key
-// outside of steps, and then reached a lookup.
-func (r Runner) BeginRun(ctx context.Context, keyPrecedesLookup *atomic.Bool) {
+func (r Runner) BeginRun(ctx context.Context) {
 	call := r.Run.Note()
 	missesRun := !call.CoversAllRuns
 	if missesRun { // a run crashed, or had an earlier version of idem
@@ -54,7 +48,7 @@ func (r Runner) BeginRun(ctx context.Context, keyPrecedesLookup *atomic.Bool) {
 	call.CoversAllRuns = false
 	r.Run.SetNote(call)
 
-	n := &runNotes{call: call, missesRun: missesRun, keyPrecedesLookup: keyPrecedesLookup, steps: map[Path]owner.Note{}}
+	n := &runNotes{call: call, missesRun: missesRun, steps: map[Path]owner.Note{}}
 	n.earlierSteps = sync.OnceValues(func() (map[driver.Key]driver.Record, error) {
 		begun, err := steprecord.Begun(ctx, r.Driver, r.Run.Key, r.Run.Generation)
 		byKey := make(map[driver.Key]driver.Record, len(begun.Steps))
@@ -119,7 +113,6 @@ func (n *runNotes) addKey(p Path, hash string) {
 	// A step may use the function's own Attempt, and later runs that replay it don't ask again.
 	case p.Names == "" && n.running == 0:
 		n.call.AddKey(hash)
-		n.askedOutsideStep = true
 	case p.Names == "":
 		n.usesFormerKey = n.usesFormerKey || n.lookups > 0
 	case !step.HasLookup:

@@ -145,28 +145,36 @@ func TestLookupWithAFormerKeySettlesThePaymentsThatItBegan(t *testing.T) {
 	}
 }
 
-func TestLookupWhoseKeyIsComputedAheadTrustsOnlyAResultThatItFinds(t *testing.T) {
+// A key that's computed ahead of a lookup looks just like one that's about to be sent without it, as after a
+// feature flag is turned off.
+func TestKeyThatIsComputedAheadOfALookupWorksOnlyWithinTheWindow(t *testing.T) {
 	t.Parallel()
-	for want, findsIt := range map[status]bool{paid: true, unknown: false} {
-		onMemory(t, func(t *testing.T, store driver.Driver) {
-			t.Helper()
-			cards := newCardProvider(losingReplies)
-			s := deploy(t, store, func(ctx context.Context) error {
-				key := keyOf(ctx, "provider")
-				return testenv.ErrorOf(idem.StepWithLookup(ctx, "charge", cards.provider("provider"),
-					func(ctx context.Context, _ string) (bool, error) { return cards.send(ctx, key) },
-					func(context.Context, string) (bool, bool, error) { return findsIt, findsIt, nil }))
-			})
-			stepless := deploy(t, store, cards.request)
-			stepless.wantResponse(pending)
-			s.wantResponse(pending)
+	for _, keepsLookup := range []bool{true, false} {
+		for retryAfter, want := range map[time.Duration]status{time.Hour: paid, 3 * day: unknown} {
+			onMemory(t, func(t *testing.T, store driver.Driver) {
+				t.Helper()
+				cards, usesLookup := newCardProvider(losingReplies), true
+				s := deploy(t, store, func(ctx context.Context) error {
+					key := keyOf(ctx, "provider")
+					send := func(ctx context.Context, _ string) (bool, error) { return cards.send(ctx, key) }
+					if !usesLookup {
+						return testenv.ErrorOf(send(ctx, key))
+					}
+					find := func(ctx context.Context, _ string) (bool, bool, error) { return cards.find(ctx, key) }
+					return testenv.ErrorOf(idem.StepWithLookup(ctx, "charge", cards.provider("provider"), send, find))
+				})
+				s.wantResponse(pending)
 
-			cards.set(healthy)
-			time.Sleep(3 * day)
-			stepless.wantResponse(unknown)
-			time.Sleep(time.Hour)
-			s.wantResponse(want)
-			cards.wantPayments(t, 1)
-		})
+				cards.set(healthy)
+				usesLookup = keepsLookup
+				time.Sleep(retryAfter)
+				if keepsLookup {
+					s.wantResponse(want)
+				} else { // a success that abandons a lookup is unknown too
+					s.wantResponse(unknown)
+				}
+				cards.wantPayments(t, 1)
+			})
+		}
 	}
 }
