@@ -10,7 +10,7 @@ import (
 	"github.com/idem-go/idem/internal/driverkit/traits"
 )
 
-// batchingClient is a [Client] that sends several callers' commands without their contexts. If a
+// batchingClient is a single-server [Client] that sends several callers' commands without their contexts. If a
 // hook begins to choose tenants during such a batch, the commands reach the default tenant. The
 // client then resends each with its caller's context, and returns the first reply's value as
 // misrouted.
