@@ -68,6 +68,7 @@ func (p *program) claim() {
 		Format:      format,
 	}
 	c.KeepFingerprint = oneOf(p, true, false)
+	c.OnlyNew = oneOf(p, true, false, false, false, false)
 	c.SameInput = len(c.Input) > 0 && oneOf(p, true, false)
 	if oneOf(p, true, false) {
 		c.OnLapse = driver.Uncertain

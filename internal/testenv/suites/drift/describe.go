@@ -14,6 +14,10 @@ func describeClaim(res driver.ClaimResult) string {
 	text := fmt.Sprintf("%v, own %v, first %v, attempt %d, fingerprint %q, %v, format %d",
 		res.Decision, res.Own, res.Fence == res.Generation, res.Attempt, res.Fingerprint, res.OnLapse, res.Format)
 
+	if res.OnlyNew {
+		text += fmt.Sprintf(", only new, %v under %v", res.State, res.Guarantee)
+	}
+
 	switch res.Decision {
 	case driver.DecisionClaimed:
 		return text + fmt.Sprintf(", took over %v, steps kept %v, input %q, lease %v", res.TookOver, res.StepsKept, res.Input, roughly(res.LeaseLeft))
