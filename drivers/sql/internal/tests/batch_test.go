@@ -360,7 +360,7 @@ func TestBatchesConform(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		testenv.Backend(t, s.backend)
-		conform(t, s.harness(), append(s.batchedInRuns(), batch.Claim, batch.Completion)...)
+		conform(t, s.harness(), batch.Renewal, batch.Step, batch.Claim, batch.Completion)
 	})
 }
 

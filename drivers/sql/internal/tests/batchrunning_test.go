@@ -101,7 +101,16 @@ func TestRenewalsAndStepsShareRoundTrips(t *testing.T) {
 
 func TestBatchOfStepsReportsTheTimeThatATriggerHides(t *testing.T) {
 	t.Parallel()
-	s := servers["mariadb"]
+	for _, name := range onMySQLFamily {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			wantTimeOfStepsDespiteTriggers(t, servers[name])
+		})
+	}
+}
+
+func wantTimeOfStepsDespiteTriggers(t *testing.T, s server) {
+	t.Helper()
 	s.hasTriggers = true
 	b := s.open(t)
 	claims, _ := b.claimFullBatch()
@@ -145,25 +154,19 @@ func TestRequestsThatMustNotBeBatchedAreSentAtOnce(t *testing.T) {
 			}
 		})
 	})
-	t.Run("steps on MySQL", func(t *testing.T) {
-		t.Parallel()
-		servers["mysql"].onSimulatedClock(t, func(t *testing.T) {
-			t.Helper()
-			b := servers["mysql"].open(t)
-			wantSentAtOnce(t, b, batch.Step, func() { b.onlyFullBatches() })
-		})
-	})
-	t.Run("renewals on Vitess", func(t *testing.T) {
-		t.Parallel()
-		servers["mysql"].onSimulatedClock(t, func(t *testing.T) {
-			t.Helper()
-			b := *servers["mysql"].open(t)
-			wantSentAtOnce(t, &b, batch.Renewal, func() {
-				b.db = b.withVersion(t, "8.4.6-Vitess").DB()
-				b.onlyFullBatches()
+	for _, kind := range []batch.Kind{batch.Renewal, batch.Step} {
+		t.Run(kind.String()+" on Vitess", func(t *testing.T) {
+			t.Parallel()
+			servers["mysql"].onSimulatedClock(t, func(t *testing.T) {
+				t.Helper()
+				b := *servers["mysql"].open(t)
+				wantSentAtOnce(t, &b, kind, func() {
+					b.db = b.withVersion(t, "8.4.6-Vitess").DB()
+					b.onlyFullBatches()
+				})
 			})
 		})
-	})
+	}
 }
 
 // Batches of claims get only every second connection, so behind them, running functions would
@@ -307,7 +310,7 @@ func TestPrivilegesInTheGuideAreEnoughForBatches(t *testing.T) {
 		b := s.restricted(t, s.open(t))
 		claims, probe := b.claimFullBatch()
 		wantServed(t, probe, batch.Claim, batch.Size)
-		for _, kind := range s.batchedInRuns() {
+		for _, kind := range []batch.Kind{batch.Renewal, batch.Step} {
 			b.sendAtOnce(kind, claims)
 			wantServed(t, probe, kind, batch.Size)
 		}
@@ -377,7 +380,7 @@ func TestBatchThatWaitsForAStandbyIsNeitherCanceledNorReported(t *testing.T) {
 	}
 
 	for _, s := range drivers("postgres") {
-		for _, kind := range s.batchedInRuns() {
+		for _, kind := range []batch.Kind{batch.Renewal, batch.Step} {
 			b, proxy := s.through(t, direct)
 			b.openIdle(4)
 			probe := b.onlyFullBatches()

@@ -21,20 +21,12 @@ import (
 // patientLease is so long that a renewal is never sent alone just because the machine is slow.
 const patientLease = 6 * time.Hour
 
-// batchedInRuns returns which of a running function's requests the server batches.
-func (s server) batchedInRuns() []batch.Kind {
-	if s.backend == testenv.MySQL {
-		return []batch.Kind{batch.Renewal}
-	}
-	return []batch.Kind{batch.Renewal, batch.Step}
-}
-
-// onKindsBatchedInRuns runs a test for renewals and for steps, on each server that batches them.
+// onKindsBatchedInRuns runs a test for renewals and for steps, on each server.
 func onKindsBatchedInRuns(t *testing.T, test func(*testing.T, server, batch.Kind)) {
 	t.Helper()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		for _, kind := range s.batchedInRuns() {
+		for _, kind := range []batch.Kind{batch.Renewal, batch.Step} {
 			t.Run(kind.String(), func(t *testing.T) {
 				t.Parallel()
 				test(t, s, kind)

@@ -191,6 +191,29 @@ func TestBatchThatRenewedEveryLeaseReadsNoTimesDespiteATrigger(t *testing.T) {
 	})
 }
 
+func TestBatchOnMySQLConfirmsOnlyTheStepsThatItStored(t *testing.T) {
+	t.Parallel()
+	stored := func(steps int64) scriptdb.Reply { return wrote(batchTime*stepCountBase+steps, 6) }
+	endedAt := func(first, second int64) scriptdb.Reply {
+		return scriptdb.Rows(recordRow(1, first, driver.StateCompleted, ownToken, 1), recordRow(2, second, driver.StateCompleted, ownToken, 1))
+	}
+
+	checkBatches(t, Dialect.Batches(&Dialect, "records").Steps, batch.Step, map[string]batchCase{
+		"all":  {script: scriptdb.Script{linksStatement: stored(2)}, want: []memberResult{written, written}},
+		"none": {script: scriptdb.Script{linksStatement: wrote(0, 0)}, want: []memberResult{noResult, noResult}},
+		"one was stored earlier": {
+			script: scriptdb.Script{linksStatement: stored(1), timesQuery: endedAt(earlier, batchTime)}, want: []memberResult{noResult, written},
+		},
+		"all, with AUTO_INCREMENT": {
+			script: scriptdb.Script{linksStatement: wrote(2, 6), timesQuery: endedAt(batchTime, batchTime)}, want: []memberResult{written, written},
+		},
+		"one, with a trigger": {
+			script: scriptdb.Script{linksStatement: wrote(0, 3), timesQuery: endedAt(earlier, batchTime)}, want: []memberResult{noResult, noResult},
+		},
+		"a failed read after it": {script: scriptdb.Script{linksStatement: stored(1), timesQuery: {Err: errRejected}}, err: driver.ErrUnknown},
+	})
+}
+
 // A step without its link could never be purged.
 func TestBatchOnMariaDBStoresStepsOnlyAfterTheirLinks(t *testing.T) {
 	t.Parallel()

@@ -1,6 +1,10 @@
 package mysql
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/idem-go/idem/drivers/sql/internal/dialect/stmt"
+)
 
 func TestVitessIsNotMistakenForTheServerBehindIt(t *testing.T) {
 	t.Parallel()
@@ -15,6 +19,14 @@ func TestVitessBatchesNeitherReadsNorRenewals(t *testing.T) {
 	t.Parallel()
 	if got := Vitess.Batches(&Vitess, "records"); got.Reads != nil || got.Renewals != nil || got.Claims == nil {
 		t.Errorf("got the batches %+v, want one for claims, and none for reads or renewals", got)
+	}
+}
+
+// A step and its link may be on different shards.
+func TestVitessStoresAStepAndItsLinkSeparately(t *testing.T) {
+	t.Parallel()
+	if Vitess.Batches(&Vitess, "records").Steps != nil || Vitess.Templates[stmt.CompleteStep] != "" {
+		t.Error("got a statement that writes both, want none")
 	}
 }
 
