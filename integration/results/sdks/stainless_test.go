@@ -103,7 +103,7 @@ func TestStreamedReplyNeedsATypeOfTheProgramsOwn(t *testing.T) {
 
 func TestManualShowsTheWrapperThatIsTested(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/how-to/protect-a-function.md")
+	page, err := os.ReadFile("../../../docs/reference/stored-types.md")
 	testenv.Must(t, err)
 	source, err := os.ReadFile("stainless_test.go")
 	testenv.Must(t, err)

@@ -19,7 +19,7 @@ func (b *testStore) runUpgradeStep(pattern string) {
 // upgradeStep returns the SQL in the upgrade steps that matches pattern, rewritten for b's table.
 func (b *testStore) upgradeStep(pattern string) string {
 	b.t.Helper()
-	page, err := os.ReadFile("../../../../docs/upgrading.md")
+	page, err := os.ReadFile("../../../../docs/upgrading-older.md")
 	testenv.Must(b.t, err)
 	step := regexp.MustCompile(pattern).FindString(string(page))
 	if step == "" {

@@ -1,0 +1,3 @@
+package guide
+
+import "github.com/idem-go/idem/tools/docs/code/anthropic"
