@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/redis/rueidis"
@@ -56,5 +57,41 @@ func (p provider) pay(ctx context.Context, key string, o order) error {
 		return errDeclined
 	default:
 		return fmt.Errorf("the provider returned %s", res.Status)
+	}
+}
+
+// find asks the provider what became of the payment with this key. A 404 could come from a wrong
+// address, so only a successful search can prove that there's no such payment.
+func (p provider) find(ctx context.Context, key string) (found bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+"/payments?key="+url.QueryEscape(key), http.NoBody)
+	if err != nil {
+		return false, err
+	}
+	res, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return false, err
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusOK {
+		return false, fmt.Errorf("the provider's search returned %s", res.Status)
+	}
+
+	var payment struct {
+		Status string `json:"status"`
+	}
+	if err := json.NewDecoder(res.Body).Decode(&payment); err != nil {
+		return false, err
+	}
+	switch payment.Status {
+	case "paid":
+		return true, nil
+	case "declined":
+		return false, errDeclined
+	case "none":
+		return false, nil
+	default:
+		return false, fmt.Errorf("the payment's status is %q", payment.Status)
 	}
 }

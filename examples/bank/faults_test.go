@@ -64,14 +64,17 @@ func (d database) payoutsMatchPayments(ctx context.Context) idemtest.Option {
 	})
 }
 
-// simulated returns a bank whose broker and cache are effects. The event is declared with the given
-// options.
-func simulated(p *idemtest.Process, pay func(context.Context, string, order) error, event ...idemtest.EffectOption) *bank {
+// simulated returns a bank whose broker and cache are effects. The lookup searches payment, if
+// there is one, and the event is declared with the given options.
+func simulated(p *idemtest.Process, pay func(context.Context, string, order) error, payment *idemtest.Effect, event ...idemtest.EffectOption) *bank {
 	send := p.Effect("event", append(event, idemtest.KeyedFor(7*24*time.Hour))...) // how long consumers remember a key
 	drop := p.Effect("drop", idemtest.After(), idemtest.MayRepeat(), idemtest.MayRemain(), idemtest.Optional())
 
 	b := newBank(p.Store(), outside{
 		pay: pay,
+		find: func(_ context.Context, key string) (bool, error) {
+			return payment != nil && payment.Find(key) != "", nil
+		},
 		send: func(ctx context.Context, key string, _ db.Transfer) error {
 			_, err := send.Do(ctx, key)
 			return err
@@ -87,7 +90,7 @@ func TestTransferSurvivesEveryFault(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		b := simulated(p, nil, idemtest.After())
+		b := simulated(p, nil, nil, idemtest.After())
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
 	}, d.emptied(), idemtest.WithLateRetry(lateRetry), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
 }
@@ -100,7 +103,7 @@ func TestPayoutSurvivesEveryFault(t *testing.T) {
 		b := simulated(p, func(ctx context.Context, key string, _ order) error {
 			_, err := payment.Do(ctx, key)
 			return err
-		}, idemtest.After("payment"))
+		}, payment, idemtest.After("payment"))
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
 	}, d.emptied(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }
@@ -109,7 +112,7 @@ func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t)
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		b := simulated(p, func(context.Context, string, order) error { return errDeclined })
+		b := simulated(p, func(context.Context, string, order) error { return errDeclined }, nil)
 		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
 	}, d.emptied(), idemtest.WantFailure(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }

@@ -11,14 +11,18 @@ package main
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"log"
 	"net/http"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/redis/rueidis"
 
+	"github.com/idem-go/idem"
 	idempgx "github.com/idem-go/idem/drivers/pgx"
 )
 
@@ -31,13 +35,16 @@ var schema string
 type settings struct{ Listen, Database, Broker, Stream, Provider string }
 
 func main() {
-	log.Fatal(serve(context.Background(), settings{
+	err := serve(context.Background(), settings{
 		Listen:   "127.0.0.1:8080",
 		Database: os.Getenv("DATABASE_URL"),
 		Broker:   os.Getenv("REDIS_URL"),
 		Stream:   "transfers",
 		Provider: os.Getenv("PROVIDER_URL"),
-	}))
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
 }
 
 func serve(ctx context.Context, s settings) error {
@@ -53,15 +60,28 @@ func serve(ctx context.Context, s settings) error {
 	defer redis.Close()
 
 	balances := newBalances(pool)
-	b := newBank(store, outside{send: broker{redis, s.Stream}.send, pay: provider{s.Provider}.pay, forget: balances.forget})
-	if err := b.ledger.Verify(ctx); err != nil {
+	payments := provider{s.Provider}
+	b := newBank(store, outside{send: broker{redis, s.Stream}.send, pay: payments.pay, find: payments.find, forget: balances.forget})
+	registry := must(idem.NewRegistry(nil, b.ledger, b.payouts, b.events))
+	err := registry.Verify(ctx)
+	if err != nil {
 		return err
 	}
-	go func() { log.Print(b.events.Resume(ctx)) }()
-	go func() { log.Print(b.payouts.Resume(ctx)) }()
 
 	server := &http.Server{Addr: s.Listen, Handler: b.routes(balances.get), ReadTimeout: time.Minute}
-	return server.ListenAndServe()
+	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
+	failed := make(chan error, 2)
+	go func() { failed <- registry.Resume(ctx) }()
+	go func() { failed <- server.ListenAndServe() }()
+	select {
+	case <-ctx.Done():
+	case err = <-failed:
+	}
+	stop()
+
+	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 45*time.Second)
+	defer cancel()
+	return errors.Join(err, server.Shutdown(grace), registry.Drain(grace))
 }
 
 // must exits if the program can't start.

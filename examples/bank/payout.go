@@ -3,10 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/examples/bank/db"
 )
+
+// payoutProvider deduplicates payments by key, and its search can be an hour behind.
+var payoutProvider = idem.Provider{KeyPurpose: "provider", Deduplicates: true, SearchLag: time.Hour}
 
 // payout is a request to pay an account at another bank. It's stored until it finishes.
 type payout struct {
@@ -32,10 +36,12 @@ func (b *bank) payOut(ctx context.Context, p payout) (db.Transfer, error) {
 		return db.Transfer{}, err
 	}
 
-	_, err = idem.Step(ctx, "pay", func(ctx context.Context) (struct{}, error) {
-		attempt, _ := idem.FromContext(ctx)
-		return struct{}{}, b.pay(ctx, attempt.StepKey("provider"), p.Order)
-	})
+	send := func(ctx context.Context, key string) (struct{}, error) { return struct{}{}, b.pay(ctx, key, p.Order) }
+	find := func(ctx context.Context, key string) (struct{}, bool, error) {
+		found, err := b.find(ctx, key)
+		return struct{}{}, found, err
+	}
+	_, err = idem.StepWithLookup(ctx, "pay", payoutProvider, send, find)
 	if errors.Is(err, errDeclined) {
 		if _, err := idem.StepOn(ctx, b.ledger, "release", func(ctx context.Context) (int64, error) {
 			return b.add(ctx, p.From, p.Order.Cents)

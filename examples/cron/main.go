@@ -18,7 +18,7 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-// Replace the time zone, the customers, and charge with your own.
+// Replace the time zone, the customers, charge, and find with your own.
 const timeZone = "Europe/London"
 
 var customers = []string{"ann", "bob"}
@@ -26,6 +26,12 @@ var customers = []string{"ann", "bob"}
 func charge(_ context.Context, key, customer string, cents int64) (string, error) {
 	log.Printf("charged %s %d cents, with the key %s", customer, cents, key)
 	return "charge-" + key, nil
+}
+
+// find must search the provider's charges for key, and report "not found" only after a search that
+// succeeded. Until you write it, an operator has to settle each payment that outlasts its rerun window.
+func find(context.Context, string) (string, bool, error) {
+	return "", false, errors.New("this provider has no search")
 }
 
 func main() {
@@ -61,7 +67,7 @@ func run() error {
 		}
 	}
 
-	grace, cancel := context.WithTimeout(context.Background(), 35*time.Second)
+	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
 	return errors.Join(<-resumed, b.invoices.Drain(grace), b.ledger.Drain(grace))
 }
@@ -78,7 +84,7 @@ func openBiller(ctx context.Context, db *sql.DB) (*biller, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := newBiller(store, zone, charge)
+	b, err := newBiller(store, zone, client{charge: charge, find: find})
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package parallel_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ func wrap(store driver.Driver, bank parallel.Bank) (*idem.Operation, func(contex
 	key := idem.KeyOf(func([]parallel.Invoice) string { return "march" })
 	payAll, err := idem.Wrap(op, "pay all", key, func(ctx context.Context, invoices []parallel.Invoice) ([]string, error) {
 		return parallel.PayAll(ctx, bank, invoices)
-	}, idem.Resumable(), idem.WithInputFingerprint(), idem.WithoutCancel())
+	}, idem.UntilDone(), idem.WithInputFingerprint())
 	return op, payAll, err
 }
 
@@ -64,6 +65,10 @@ func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 				return payments[invoice.ID].Do(ctx, key)
 			},
 			Release: func(ctx context.Context, key string, _ parallel.Invoice) (string, error) { return release.Do(ctx, key) },
+			Find: func(_ context.Context, key string) (string, bool, error) {
+				id := cmp.Or(payments["rent"].Find(key), payments["power"].Find(key), release.Find(key))
+				return id, id != "", nil
+			},
 		})
 		p.Must(err)
 		p.Resume(op)
@@ -107,15 +112,19 @@ func (b *slowBank) release(_ context.Context, _ string, invoice parallel.Invoice
 	return "released", nil
 }
 
+func searchIsDown(context.Context, string) (string, bool, error) {
+	return "", false, errors.New("the search is down")
+}
+
 func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		bank := new(slowBank)
-		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: bank.pay, Release: bank.release})
+		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: bank.pay, Release: bank.release, Find: searchIsDown})
 		testenv.Must(t, err)
 
-		if _, err := payAll(t.Context(), invoices); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, parallel.ErrDeclined) {
-			t.Errorf("the first call returned %v, want only the timeout", err)
+		if _, err := payAll(t.Context(), invoices); !errors.Is(err, idem.ErrPending) || strings.Contains(err.Error(), parallel.ErrDeclined.Error()) {
+			t.Errorf("the first call returned %v, want ErrPending without the decline", err)
 		}
 		declined, err := payAll(t.Context(), invoices)
 		if want := []string{declinedID}; err != nil || !slices.Equal(declined, want) {
@@ -143,13 +152,13 @@ func TestChangedInvoiceNeverReceivesAnEarlierPayment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		provider := new(forgetful.Provider)
 		pay := func(_ context.Context, key string, _ parallel.Invoice) (string, error) { return provider.Charge(key) }
-		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: pay})
+		_, payAll, err := wrap(stores.Memory(t), parallel.Bank{Pay: pay, Find: provider.Find})
 		testenv.Must(t, err)
 
 		for _, request := range []struct {
 			cents int64
 			want  error
-		}{{900, forgetful.ErrTimeout}, {1900, idem.ErrMismatch}, {900, nil}} {
+		}{{900, idem.ErrPending}, {1900, idem.ErrMismatch}, {900, nil}} {
 			if _, err := payAll(t.Context(), []parallel.Invoice{{ID: "rent", Cents: request.cents}}); !errors.Is(err, request.want) {
 				t.Errorf("for %d cents, got %v, want %v", request.cents, err, request.want)
 			}

@@ -23,6 +23,7 @@ func TestConcurrentOrdersHaveOneSubscriptionAndOneReceiptForEachCharge(t *testin
 	var charged sync.Map
 	var charges, receipts atomic.Int64
 	s := newService(must(idemsql.Open(t.Context(), db)), providers{
+		find: find,
 		charge: func(_ context.Context, key, card string, _ int64) (string, error) {
 			if card == "declined" {
 				return "", errDeclined

@@ -36,7 +36,7 @@ var endings = []ending{
 	{name: "times out, then returns 429", charge: []behaviour{timesOut, answers(429, "")}, want: "503 | 503 | 201 | 1 | 1 | nothing"},
 	{name: "times out, then rejects the key", charge: []behaviour{timesOut, answers(400, "")}, want: "503 | 503 | 201 | 1 | 1 | nothing"},
 	{name: "is down for 20 hours", charge: []behaviour{isDown(20 * time.Hour)}, want: "503 | 503 | 201 | 1 | 1 | nothing"},
-	{name: "is down for 30 hours", charge: []behaviour{isDown(30 * time.Hour)}, want: "503 | 503 | 503 | 0 | 0 | an unknown outcome"},
+	{name: "is down for 30 hours", charge: []behaviour{isDown(30 * time.Hour)}, want: "503 | 503 | 201 | 1 | 1 | nothing"},
 	{name: "sends the email, but times out", mail: []behaviour{timesOut}, want: "201 | 201 | 201 | 1 | 2 | nothing"},
 	{name: "accepts no email for 30 hours", mail: []behaviour{isDown(30 * time.Hour)}, want: "201 | 201 | 201 | 1 | 1 | nothing"},
 	{name: "refuses the address", mail: []behaviour{refusesAddress}, want: "201 | 201 | 201 | 1 | 0 | a dead letter"},
@@ -65,6 +65,7 @@ func (e ending) play(t *testing.T) string {
 	store := must(idemsql.Open(t.Context(), db))
 	s := newService(store, providers{
 		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) { return key, payments.do(ctx, key) },
+		find:   payments.find,
 		mail:   func(ctx context.Context, to, _ string) error { return mails.do(ctx, to) },
 	})
 
@@ -145,6 +146,12 @@ func (p *provider) do(ctx context.Context, request string) error {
 		return ctx.Err()
 	}
 	return b.err
+}
+
+func (p *provider) find(_ context.Context, request string) (string, bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return request, p.done[request] > 0, nil
 }
 
 func (p *provider) receive(request string) behaviour {

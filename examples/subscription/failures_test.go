@@ -137,8 +137,10 @@ func TestChargeIsNotRepeatedAfterTheProviderHasForgottenItsKey(t *testing.T) {
 		f.want(t, 0, "charge")
 
 		key, scope := idem.JoinKey("ann", "order-7"), idem.WithScope("subscribe")
-		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.Failed(errDeclined), scope, idem.AtStep("charge")))
-		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.NotRun(), scope))
+		seen, _, err := f.service.orders.Inspect(t.Context(), key, scope)
+		testenv.Must(t, err)
+		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.Failed(errDeclined), scope, idem.AtStep("charge"), idem.IfUnchanged(seen)))
+		testenv.Must(t, f.service.orders.Resolve(t.Context(), key, idem.NotRun(), scope, idem.IfUnchanged(seen)))
 		f.post(t, "ann", "visa", http.StatusPaymentRequired)
 		f.want(t, 0, "charge")
 	})
@@ -191,6 +193,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{db: newBubbleDatabase(t), failures: map[string]error{}}
 	f.service = newService(must(idemsql.Open(t.Context(), f.db)), providers{
 		charge: func(_ context.Context, key, _ string, _ int64) (string, error) { return key, f.call("charge") },
+		find:   find,
 		mail:   func(context.Context, string, string) error { return f.call("mail") },
 	})
 	return f

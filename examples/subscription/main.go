@@ -46,7 +46,7 @@ func run() error {
 	db.SetMaxIdleConns(20)
 	must(db.ExecContext(ctx, schema))
 	store := must(idemsql.Open(ctx, db))
-	s := newService(store, providers{charge: charge, mail: mail})
+	s := newService(store, providers{charge: charge, find: find, mail: mail})
 	registry := must(idem.NewRegistry(nil, s.orders, s.ledger, s.jobs))
 	err := registry.Verify(ctx)
 	if err != nil {
@@ -65,7 +65,7 @@ func run() error {
 	}
 	stop()
 
-	grace, cancel := context.WithTimeout(context.Background(), 35*time.Second)
+	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(grace), registry.Drain(grace))
 }

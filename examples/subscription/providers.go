@@ -33,6 +33,12 @@ func charge(_ context.Context, key, card string, cents int64) (string, error) {
 	return "charge-" + key, nil
 }
 
+// find must search the provider's charges for key, and report "not found" only after a search that
+// succeeded. Until you write it, an operator has to settle each payment that outlasts its rerun window.
+func find(context.Context, string) (string, bool, error) {
+	return "", false, errors.New("this provider has no search")
+}
+
 // mail stands in for your email provider's client.
 func mail(_ context.Context, to, text string) error {
 	if !strings.Contains(to, "@") {

@@ -61,6 +61,10 @@ func simulatedProviders(p *idemtest.Process) providers {
 		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) {
 			return charges.Do(ctx, key)
 		},
+		find: func(_ context.Context, key string) (string, bool, error) {
+			id := charges.Find(key)
+			return id, id != "", nil
+		},
 		mail: func(ctx context.Context, _, _ string) error {
 			_, err := mails.Do(ctx, "")
 			return err
