@@ -37,14 +37,13 @@ func withdraw(ctx context.Context) error {
 
 func TestFailureGuidesOperationDoesNotChargeALateRetry(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "declare-failures.md", "failures_test.go", "paymentOptions")
+	wantListings(t, "declare-failures.md", "failures_test.go", "ErrFrozen")
 	synctest.Test(t, func(t *testing.T) {
 		store, provider := stores.Memory(t), new(forgetful.Provider)
-		paymentOptions := []idem.OperationOption{idem.WithRetention(30 * 24 * time.Hour), idem.WithRerunWindow(23 * time.Hour)}
-		paymentOptions = append(paymentOptions,
+		payments, err := idem.New("payments", store, idem.AtLeastOnce,
+			idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),
 			idem.ReplayableSentinel("frozen", ErrFrozen),    // a variable
 			idem.Replayable[*CardDeclined]("card_declined")) // a type
-		payments, err := idem.New("payments", store, idem.AtLeastOnce, paymentOptions...)
 		testenv.Must(t, err)
 
 		wantLateCallRefused(t, provider, func() error {

@@ -123,7 +123,7 @@ func TestFunctionGuidesCronJobDoesNotChargeAgainAfterAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, store, provider := t.Context(), stores.Memory(t), new(forgetful.Provider)
 		zone, customers := time.UTC, []string{"ann"}
-		bill := func(string) func(context.Context) error {
+		mailInvoice := func(string) func(context.Context) error {
 			return func(ctx context.Context) error { return testenv.ErrorOf(chargeWithStepKey(provider)(ctx)) }
 		}
 
@@ -134,7 +134,7 @@ func TestFunctionGuidesCronJobDoesNotChargeAgainAfterAnOutage(t *testing.T) {
 
 			month := time.Now().In(zone).Format("2006-01") // each instance does this every hour
 			for _, customer := range customers {
-				err = errors.Join(err, idem.Do(ctx, idem.JoinKey(month, customer), bill(customer), idem.On(invoices)))
+				err = errors.Join(err, idem.Do(ctx, idem.JoinKey(month, customer), mailInvoice(customer), idem.On(invoices)))
 			}
 			return err
 		})
@@ -155,17 +155,17 @@ func TestNestedChargeGivesAnEnlistedHandlerARerunWindow(t *testing.T) {
 		requests := stores.Operation(t, "requests", account.store, idem.AtLeastOnce, idem.WithOwnTransaction(), retention)
 		protect, err := idemhttp.New(requests, idemhttp.WithPrincipal(customerOf))
 		testenv.Must(t, err)
-		orders, orderNumber, charge := operationOfFunctionGuide(t, account.store), "1001", chargeWithStepKey(provider)
+		orders, orderNumber, ship := operationOfFunctionGuide(t, account.store), "1001", chargeWithStepKey(provider)
 		topUp := protect(idemhttp.HandlerFunc(func(w http.ResponseWriter, r *http.Request) error {
 			ctx := r.Context()
-			receipt, err := idem.Execute(ctx, orderNumber, charge, idem.On(orders), idem.WithOuterScope())
+			label, err := idem.Execute(ctx, orderNumber, ship, idem.On(orders), idem.WithOuterScope())
 			if err != nil {
 				return err
 			}
 			if err := account.creditInOwnTransaction(ctx, 500); err != nil {
 				return err
 			}
-			return testenv.ErrorOf(fmt.Fprintln(w, receipt))
+			return testenv.ErrorOf(fmt.Fprintln(w, label))
 		}))
 
 		wantLateRequestRefused(t, provider, topUp, "/top-ups", http.StatusInternalServerError)

@@ -25,7 +25,7 @@ var (
 		Pay  func(context.Context, string, int64) (string, error)
 		Find func(context.Context, string) (string, bool, error)
 	}
-	customers []string
-	zone      *time.Location
-	bill      func(customer string) func(context.Context) error
+	customers   []string
+	zone        *time.Location
+	mailInvoice func(customer string) func(context.Context) error
 )

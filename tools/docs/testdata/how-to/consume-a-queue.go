@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/transports/idemqueue"
 )
 
-type Order struct{ Cents int }
+type Order struct{ Grams int }
 
 var (
 	ctx            context.Context
@@ -23,6 +23,6 @@ var (
 	js             jetstream.JetStream
 	orders         *idem.Operation
 	provider       func(context.Context, string, int) (string, error)
-	ErrDeclined    error
+	ErrRefused     error
 	ErrUnavailable error
 )

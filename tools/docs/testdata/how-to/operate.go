@@ -2,7 +2,11 @@ package guide
 
 import (
 	"context"
-	"log"
+	"errors"
+	"net/http"
+	"os/signal"
+	"syscall"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
