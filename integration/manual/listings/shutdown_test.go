@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -51,11 +52,17 @@ func TestGuidesServerFinishesARunningCallAfterASignal(t *testing.T) { //nolint:p
 	testenv.Must(t, err)
 
 	address, stopping := make(chan string, 1), make(chan struct{})
-	payDuringShutdown := func(context.Context) (string, error) {
+	runs := 0
+	payDuringShutdown := func(context.Context, string) (string, error) {
+		if runs++; runs > 1 {
+			return "paid again", nil
+		}
 		err := syscall.Kill(os.Getpid(), syscall.SIGTERM)
 		<-stopping
 		return "paid", err
 	}
+	pay, err := idem.Wrap(payments, "charge", idem.KeyOf(strings.Clone), payDuringShutdown, idem.UntilDone())
+	testenv.Must(t, err)
 	server := &http.Server{
 		Addr: "127.0.0.1:0", ReadHeaderTimeout: time.Minute,
 		BaseContext: func(listener net.Listener) context.Context {
@@ -63,7 +70,7 @@ func TestGuidesServerFinishesARunningCallAfterASignal(t *testing.T) { //nolint:p
 			return t.Context()
 		},
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if _, err := idem.Execute(r.Context(), "order-7", payDuringShutdown, idem.On(payments)); err != nil {
+			if _, err := pay(r.Context(), "order-7"); err != nil {
 				http.Error(w, err.Error(), http.StatusServiceUnavailable)
 			}
 		}),
@@ -86,7 +93,7 @@ func TestGuidesServerFinishesARunningCallAfterASignal(t *testing.T) { //nolint:p
 	testenv.Must(t, response.Body.Close())
 	testenv.Must(t, <-served)
 
-	result, err := idem.Execute(t.Context(), "order-7", func(context.Context) (string, error) { return "paid again", nil }, idem.On(payments))
+	result, err := pay(t.Context(), "order-7")
 	if response.StatusCode != http.StatusOK || result != "paid" || err != nil {
 		t.Errorf("got the status %d, and then %q, %v; want 200, and then the stored result", response.StatusCode, result, err)
 	}
