@@ -135,7 +135,7 @@ func unknownScript(ctx context.Context, c rueidis.Client, words []string, offset
 func (d deployment) atEachCommand(t *testing.T, fault commandFault, check func(*testStore, *payment, error)) {
 	t.Helper()
 	testenv.Must(t, newPayment("loads the scripts").run(setupOn(t, d.client)))
-	for chosen, sent := 0, 1; chosen < sent && !t.Failed(); chosen++ {
+	for chosen, sent := 0, 1; chosen <= sent && !t.Failed(); chosen++ {
 		sent = 0
 		healthy, p := setupOn(t, d.client), newPayment("pay-"+strconv.Itoa(chosen))
 		err := p.run(healthy.on(relay{d.client, func(ctx context.Context, words []string) rueidis.RedisResult {
