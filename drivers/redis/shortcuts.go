@@ -2,11 +2,11 @@ package idemredis
 
 import (
 	"context"
+	"errors"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/redis/rueidis"
 )
 
 // A shortcut is a script with several keys that saves round trips when they're all on one server.
@@ -31,7 +31,7 @@ func (s *Store) mayTakeShortcut() bool {
 		return false
 	}
 	if c, ok := s.client.(rueidisClient); ok {
-		return c.client.Mode() != rueidis.ClientModeCluster
+		return !c.isCluster()
 	}
 	_, isSingleServer := s.client.(batchingClient)
 	return isSingleServer
@@ -44,9 +44,11 @@ func (s *Store) pipelinesAreFree() bool {
 	return ok
 }
 
-// parseShortcutReply returns false unless the shortcut did its work.
+// parseShortcutReply returns false unless the shortcut did its work. A timeout doesn't pause the
+// shortcuts, because an overloaded server needs them most.
 func (s *Store) parseShortcutReply(ctx context.Context, r Reply) (scriptReply, bool) {
-	if r.Err != nil && ctx.Err() == nil {
+	timedOut := ctx.Err() != nil || errors.Is(r.Err, context.DeadlineExceeded) || errors.Is(r.Err, os.ErrDeadlineExceeded)
+	if r.Err != nil && !timedOut {
 		s.shortcuts.failedAt.Store(time.Now().Unix())
 	}
 	a, err := parseScriptReply(r)

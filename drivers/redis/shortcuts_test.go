@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -331,4 +332,20 @@ local redis = {call = guarded(real.call), pcall = guarded(real.pcall)}
 		return reply
 	}})
 	testenv.Must(t, newPayment("pay-1").run(b))
+}
+
+func TestTimeoutDoesNotPauseShortcuts(t *testing.T) {
+	t.Parallel()
+	server, shortcuts := dial(t, standalone(t)), 0
+	b := setupOn(t, relay{server, func(ctx context.Context, words []string) rueidis.RedisResult {
+		if words[2] == "1" {
+			return sendWords(ctx, server, words...)
+		}
+		shortcuts++
+		return rueidis.NewErrorResult(os.ErrDeadlineExceeded)
+	}})
+	testenv.Must(t, newPayment("pay-1").run(b))
+	if shortcuts < 2 {
+		t.Errorf("the store tried %d shortcuts, want it to keep trying", shortcuts)
+	}
 }
