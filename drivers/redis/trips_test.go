@@ -48,7 +48,7 @@ func TestRoundTripsOfAPayment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var trips atomic.Int64
-			o := standalone(t)
+			o := spawn(t).options() // on a server with many keys, the first calls also scan for old records
 			o.DialCtxFn = func(ctx context.Context, addr string, d *net.Dialer, _ *tls.Config) (net.Conn, error) {
 				conn, err := d.DialContext(ctx, "tcp", addr)
 				return &tripCountingConn{Conn: conn, trips: &trips}, err
