@@ -146,7 +146,7 @@ func (l *renewalLane) groupByScript(renewals []*laneRenewal) (groups [][]*laneRe
 }
 
 func renewManyRequest(renewals []*laneRenewal) scriptRequest {
-	var keys, args []string
+	keys, args := make([]string, 0, len(renewals)), make([]string, 0, 2*len(renewals))
 	for _, r := range renewals {
 		keys = append(keys, r.key)
 		args = append(args, r.args...)
