@@ -21,11 +21,12 @@ type finishedSteps struct {
 }
 
 type runSteps struct {
-	generation int64
-	steps      []driver.Key
+	generation   int64
+	steps        []driver.Key
+	hasBegunList bool
 }
 
-func (f *finishedSteps) add(g keyGeneration, step driver.Key) {
+func (f *finishedSteps) add(g keyGeneration, p *driver.CompleteParams) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.runs == nil || len(f.runs) >= maxRememberedRuns {
@@ -37,8 +38,9 @@ func (f *finishedSteps) add(g keyGeneration, step driver.Key) {
 		run = runSteps{generation: g.number}
 	}
 	if len(run.steps) < maxRememberedSteps {
-		run.steps = append(run.steps, step)
+		run.steps = append(run.steps, p.Key)
 	}
+	run.hasBegunList = run.hasBegunList || p.StepBegun
 	f.runs[g.key] = run
 }
 

@@ -2,7 +2,8 @@
 -- list, the list of begun steps, and the review index. ARGV[1] and ARGV[2]: the generation's number and its review
 -- entry. From index 5 on, KEYS has the steps' records, and from index 3 on, ARGV has their fields in the list.
 -- Returns REFUSED if the generation isn't completed, a listed step wasn't declared, or a key isn't on this server.
--- The caller then repeats the work, which is possible because the review entry goes last and the list stays.
+-- The caller then repeats the work, which is possible because the list stays. Otherwise, returns OK, and 1 if it
+-- found the list of begun steps.
 
 if not raw or generation ~= ARGV[1] + 0 or state ~= COMPLETED then
   return {REFUSED}
@@ -22,8 +23,7 @@ for i = 1, #list, 2 do
     longest = millis
   end
 end
-if redis.call('PEXPIRE', KEYS[2], longest) == 0 or redis.call('PEXPIRE', KEYS[3], 0) == 0
-  or redis.call('ZREM', KEYS[4], ARGV[2]) == 0 then
+if redis.call('PEXPIRE', KEYS[2], longest) == 0 or redis.call('ZREM', KEYS[4], ARGV[2]) == 0 then
   return {REFUSED}
 end
-return {OK}
+return {OK, redis.call('PEXPIRE', KEYS[3], 0)}
