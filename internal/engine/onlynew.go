@@ -37,8 +37,10 @@ func (e *Engine) executeIfNew(ctx context.Context, c *Call, flight *inflight.Wor
 		return e.refuseIfLate(ctx, c, flight, a, err)
 	}
 
+	// A late run would repeat a payment if a driver described its record wrongly, so a refusal never allows one.
 	record, isComplete := recordInRefusal(&a.Record)
-	if !isComplete {
+	earlier := runHistory{generation: record.Generation, runs: record.Attempt}
+	if !isComplete || isReleasedOrStuck(&record) && c.Settings.isTooLate(earlier, runHistory{}, a.Record.DecidedAt) {
 		if record, err = e.readForWindow(ctx, c); err != nil {
 			return Answer{}, err
 		}
