@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/console"
@@ -64,26 +63,13 @@ func BenchmarkOverview(b *testing.B) {
 // has tried the pending ones, so they have a last error.
 func (s *distantStore) addCharges(b *testing.B, finished, pending int) {
 	b.Helper()
-	op := stores.Operation(b, "payments", s.store, idem.AtLeastOnce, idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour))
 	var outage error
-	pay, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(ctx context.Context, key string) (string, error) {
-		receipt, err := idem.Step(ctx, "charge", func(context.Context) (string, error) { return "ch_" + key, outage })
-		if err == nil {
-			_, err = idem.Step(ctx, "save", func(context.Context) (bool, error) { return true, nil })
-		}
-		return receipt, err
-	}, idem.UntilDone())
-	testenv.Must(b, err)
+	op, pay := s.newPayments(b, stepWithLookup, func(_ context.Context, key string) (string, error) { return "ch_" + key, outage })
 	repeat(b, finished, func(ctx context.Context) error { return testenv.ErrorOf(pay(ctx, newUUID())) })
 
-	outage = errors.New("503 Service Unavailable")
-	for range pending {
-		_, _ = pay(b.Context(), newUUID())
-	}
-	tools := admin.New(s.store, func(context.Context, admin.Change) {})
-	calls, _, err := tools.PendingCalls(b.Context(), "payments", "charge")
-	testenv.Must(b, err)
-	testenv.Must(b, testenv.ErrorOf(tools.RunPendingCalls(b.Context(), calls, admin.Reason{Who: "ann", Why: "to store their errors"})))
+	outage = errOutage
+	failPayments(b, pending, pay)
+	s.runPendingPayments(b)
 	testenv.Must(b, op.ResumeOnce(b.Context()))
 	s.analyze()
 }
