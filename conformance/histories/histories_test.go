@@ -94,10 +94,7 @@ func checkSQL(t *testing.T, database testenv.Name, first, others string) {
 	t.Run("as steps", func(t *testing.T) {
 		t.Parallel()
 		probe := batch.ProbeIn(forced.Context())
-		batchesSteps := database != testenv.MySQL
-		histories.CheckUntil(t, completingSteps{batching}, "shared batch of steps", func() bool {
-			return !batchesSteps || probe.ServedTogether(batch.Step) > 0
-		})
+		histories.CheckUntil(t, completingSteps{batching}, "shared batch of steps", func() bool { return probe.ServedTogether(batch.Step) > 0 })
 	})
 }
 

@@ -34,9 +34,9 @@ func charge(_ context.Context, key, card string, cents int64) (string, error) {
 }
 
 // find must search the provider's charges for key, and report "not found" only after a search that
-// succeeded. Until you write it, an operator has to settle each payment that outlasts its rerun window.
+// succeeded. Until you write it, no payment can continue after its rerun window.
 func find(context.Context, string) (string, bool, error) {
-	return "", false, errors.New("this provider has no search")
+	return "", false, errors.New("replace find with a search of your provider")
 }
 
 // mail stands in for your email provider's client.
