@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/aws/aws-lambda-go/lambda"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
+	idemdynamodb "github.com/idem-go/idem/drivers/dynamodb"
 	"github.com/idem-go/idem/transports/idemlambda"
 	"github.com/idem-go/idem/transports/idemqueue"
 )
@@ -15,6 +17,6 @@ import (
 type shipment struct{ ID string }
 
 var (
-	store driver.Driver
-	ship  func(context.Context, shipment) error
+	ctx  context.Context
+	ship func(context.Context, shipment) error
 )

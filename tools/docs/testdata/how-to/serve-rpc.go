@@ -2,6 +2,8 @@ package guide
 
 import (
 	"context"
+	"database/sql"
+	"time"
 
 	"connectrpc.com/connect/v2"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -9,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/idem-go/idem"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/tools/docs/code/pb"
 	"github.com/idem-go/idem/tools/docs/code/pbconnect"
 	"github.com/idem-go/idem/transports/idemconnect2"
@@ -19,6 +22,8 @@ import (
 type Payment struct{ Cents int }
 
 var (
+	ctx           context.Context
+	db            *sql.DB
 	payments      *idem.Operation
 	recoverer     grpc.UnaryServerInterceptor
 	authenticate  grpc.UnaryServerInterceptor
