@@ -5,11 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -33,6 +35,31 @@ func TestResultOfTellsHowACallEndedWithoutRunningIt(t *testing.T) {
 				t.Errorf("%s: got %q, %v, want the error %v", order, receipt, err, want)
 			}
 		}
+	})
+}
+
+func TestResultOfDoesNotPromiseThatResumeFinishesALostClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		s := deploy(t, store, withKey(nil))
+		wantStatus := func(want error) {
+			t.Helper()
+			if _, err := s.op.ResultOf[string](t.Context(), "pay", s.order); !errors.Is(err, want) || errors.Is(err, idem.ErrPending) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
+
+		store.ClaimHooks = []spy.Hook{spy.Loses, spy.Fails, spy.Fails}
+		store.Set(&store.ReleaseHook, spy.Fails)
+		s.pay()
+		time.Sleep(2 * lease)
+		wantStatus(idem.ErrInProgress)
+
+		store.Set(&store.ReleaseHook, nil)
+		testenv.Must(t, s.op.Drain(t.Context()))
+		testenv.Must(t, s.op.ResumeOnce(t.Context()))
+		wantStatus(idem.ErrNoRecord)
 	})
 }
 
