@@ -214,3 +214,19 @@ func describeAnswer(err error) string {
 	}
 	return "paid"
 }
+
+func TestDrainWaitsForARetryThatNeedsASecondClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		store := spy.New(t)
+		op := warmedUp(t, windowed(t, store, idem.WithoutCancel()))
+		wantMatch(t, call(t.Context(), op, returning(io.EOF)), io.EOF)
+
+		store.ClaimHooks = []spy.Hook{after(time.Second)}
+		retry := startCall(t.Context(), op, sleeping(time.Second))
+		synctest.Wait()
+		testenv.Must(t, op.Drain(t.Context()))
+		wantEqual(t, "the state after Drain", recordOf(t, op).State, driver.StateCompleted)
+		testenv.Must(t, <-retry)
+	})
+}
