@@ -32,7 +32,7 @@ type paymentStory struct {
 
 func newPaymentStory(t *testing.T, seed uint64, lacks driver.Features) *paymentStory {
 	t.Helper()
-	s := &paymentStory{t: t, random: rand.New(rand.NewPCG(seed, 0)), store: spy.New(t), lacks: lacks} //nolint:gosec // a seeded test
+	s := &paymentStory{t: t, random: rand.New(rand.NewPCG(seed, 0)), store: spy.New(t), lacks: lacks}
 	s.provider = idem.Provider{KeyPurpose: "cards", Deduplicates: s.oneIn(2), SearchLag: time.Hour}
 	s.hasLookup = !s.oneIn(3)
 	return s
