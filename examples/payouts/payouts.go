@@ -97,7 +97,7 @@ func (p *payer) payAll(ctx context.Context) error {
 		}
 		calls.Go(func() error {
 			_, err := p.pay(ctx, payout)
-			// ErrInProgress includes ErrPending. Either way, idem finishes the payout.
+			// ErrInProgress includes ErrPending. Either way, the next pass calls again until there is an outcome.
 			if err == nil || errors.Is(err, ErrRefused) || errors.Is(err, idem.ErrInProgress) {
 				return nil
 			}
