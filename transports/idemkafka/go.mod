@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemkafka
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270108205657-c4f179f05342
+	github.com/idem-go/idem v0.0.0-20270109000016-9702c786a833
 	github.com/twmb/franz-go v1.22.6
 	github.com/twmb/franz-go/pkg/kmsg v1.15.3
 )

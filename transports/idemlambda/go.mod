@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/aws/aws-lambda-go v1.55.1
-	github.com/idem-go/idem v0.0.0-20270108205657-c4f179f05342
+	github.com/idem-go/idem v0.0.0-20270109000016-9702c786a833
 )
 
 require (
