@@ -12,6 +12,9 @@ const (
 	// lateRenewalDelay is the longest that a renewal waits among other requests before it also
 	// takes the [renewalLane].
 	lateRenewalDelay = time.Second
+	// minLeaseForLane keeps short leases from being renewed twice whenever a reply is a little slow. The
+	// second copy can extend the lease after Renew has returned, as a renewal that timed out can.
+	minLeaseForLane = 2 * lateRenewalDelay
 	// laneFirstPeriod is how long renewals begin in the lane after it overtook the other requests.
 	laneFirstPeriod = time.Minute
 )
@@ -23,7 +26,7 @@ func (s *Store) Renew(ctx context.Context, p driver.RenewParams) (driver.RenewRe
 	if err := p.Validate(); err != nil {
 		return driver.RenewResult{}, err
 	}
-	if !s.lane.isUsable() {
+	if p.Lease < minLeaseForLane || !s.lane.isUsable() {
 		return s.renew(ctx, &p)
 	}
 	return s.renewEitherWay(ctx, &p)

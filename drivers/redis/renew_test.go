@@ -24,6 +24,7 @@ type jammable struct {
 	shared, pool sync.RWMutex // lock one to hold up its commands
 
 	inPool       atomic.Int64
+	sentToPool   atomic.Int64
 	tookTwoConns atomic.Bool
 }
 
@@ -44,6 +45,7 @@ func (j *jammable) DoMulti(ctx context.Context, commands ...rueidis.Completed) [
 	way := &j.shared
 	if commands[0].IsBlock() {
 		way = &j.pool
+		j.sentToPool.Add(1)
 		if j.inPool.Add(1) > 1 {
 			j.tookTwoConns.Store(true)
 		}
@@ -110,8 +112,20 @@ func TestRenewalDoesNotDependOnASilentLane(t *testing.T) {
 	b, client, claim := afterFlood(t)
 	jam(t, &client.pool)
 	renewal := renewalOf(claim)
-	renewal.Lease = 100 * time.Millisecond // the lane has half of this time
+	renewal.Lease = 2 * time.Second // the lane has half of this time
 	testenv.Must(t, testenv.ErrorOf(b.Renew(t.Context(), renewal)))
+}
+
+func TestShortLeaseIsNeverRenewedInTheLane(t *testing.T) {
+	t.Parallel()
+	b, client, claim := afterFlood(t)
+	before := client.sentToPool.Load()
+	renewal := renewalOf(claim)
+	renewal.Lease = time.Second
+	testenv.Must(t, testenv.ErrorOf(b.Renew(t.Context(), renewal)))
+	if client.sentToPool.Load() != before {
+		t.Error("the renewal took the lane")
+	}
 }
 
 func TestLaneDoesNotRenewALostClaim(t *testing.T) {
@@ -138,15 +152,13 @@ func TestLaneIsNotUsedIfAHookMayChooseTenants(t *testing.T) {
 		if ctx.Value(tenantKey{}) == nil {
 			withoutTenant.Store(true)
 		}
-		time.Sleep(200 * time.Millisecond) // late enough for the lane
+		time.Sleep(1200 * time.Millisecond) // late enough for the lane
 		return sendWords(ctx, server, words...)
 	}})
 
-	renewal := renewalOf(claim)
-	renewal.Lease = time.Millisecond
 	ctx := context.WithValue(t.Context(), tenantKey{}, "shop")
 	testenv.Must(t, testenv.ErrorOf(b.Inspect(ctx, driver.InspectParams{Key: claim.Key})))
-	testenv.Must(t, testenv.ErrorOf(b.Renew(ctx, renewal)))
+	testenv.Must(t, testenv.ErrorOf(b.Renew(ctx, renewalOf(claim))))
 	if withoutTenant.Load() {
 		t.Error("the hook received a request without a tenant")
 	}
