@@ -23,9 +23,7 @@ import (
 	"github.com/idem-go/idem"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemconfig"
-
-	// Import each kind of store that the file may name.
-	_ "github.com/idem-go/idem/stores/memory"
+	_ "github.com/idem-go/idem/stores/memory" // import each kind of store that the file may name
 	_ "github.com/idem-go/idem/stores/postgres"
 	_ "github.com/idem-go/idem/stores/redis"
 	_ "github.com/idem-go/idem/stores/sqlite"
