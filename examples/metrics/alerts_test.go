@@ -19,7 +19,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/core"
+	api "github.com/idem-go/idem/internal/api"
 )
 
 // readAlerts parses the rules as Prometheus does.
@@ -79,7 +79,7 @@ var situations = map[string]situation{
 
 	"IdemStoreOverloaded": {crowd: &crowd{calls: 100}, minutes: 1},
 
-	"IdemCallStuck": {notice: idem.NoticeRepeatedFailure, cause: core.ErrStuckCall},
+	"IdemCallStuck": {notice: idem.NoticeRepeatedFailure, cause: api.ErrStuckCall},
 	"IdemUpstreamUnreachable": {run: func(ctx context.Context, op idem.ExecuteOption) {
 		_ = idem.Do(ctx, "pay-1", func(context.Context) error { return idem.Transient(unreachedError{}) }, op)
 	}},

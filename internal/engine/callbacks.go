@@ -33,8 +33,8 @@ type Reporter interface {
 	ReportNeverEnlisted(ctx context.Context)
 }
 
-// Origin is the call in package idem that a [Call] is made for. It decides the rarer cases that
-// depend on options that the engine doesn't know. Don't wrap it, because package idem finds a run's
+// Origin is the call in package call that a [Call] is made for. It decides the rarer cases that
+// depend on options that the engine doesn't know. Don't wrap it, because package call finds a run's
 // state by asserting its type.
 type Origin interface {
 	// IsRefusal reports whether a commit's error means that the database rejected the function's

@@ -24,15 +24,15 @@ func (e *Engine) mayClaimOnlyNew(c *Call) bool {
 	return e.caps.Features.Has(driver.FeatureOnlyNew) && !c.Resumed && c.Generation == 0 && c.Scheduled == nil
 }
 
-// executeIfNew claims the key with OnlyNew, and claims again if that reveals an earlier run.
-func (e *Engine) executeIfNew(ctx context.Context, c *Call, flight *inflight.Work[leaderState]) (Answer, error) {
+// claimIfNew claims the key with OnlyNew, and claims again if that reveals an earlier run.
+func (e *Engine) claimIfNew(ctx context.Context, c *Call, flight *inflight.Work[leaderState]) (Answer, error) {
 	// A call that waits for a duplicate may have seen another record before.
 	c.sentEarlier = false
 	e.readNote(c, &driver.Record{})
 
 	claim := e.claimParams(c, 0)
 	claim.OnlyNew = true
-	a, err := e.executeWithLease(ctx, c, flight, claim, runHistory{})
+	a, err := e.claimWithLease(ctx, c, flight, claim, runHistory{})
 	if err != errFoundEarlierRun { //nolint:errorlint,err113 // a wrapped one belongs to another call
 		return e.refuseIfLate(ctx, c, flight, a, err)
 	}
@@ -45,7 +45,7 @@ func (e *Engine) executeIfNew(ctx context.Context, c *Call, flight *inflight.Wor
 			return Answer{}, err
 		}
 	}
-	return e.executeAfterSeeing(ctx, c, flight, &record)
+	return e.claimAfterSeeing(ctx, c, flight, &record)
 }
 
 // foundEarlierRun reports whether a claim with OnlyNew was refused by a record that no one holds, or by an
@@ -55,7 +55,7 @@ func foundEarlierRun(c *Call, p *driver.ClaimParams, res *driver.ClaimResult) bo
 	return p.OnlyNew && (isIdle || res.Decision == driver.DecisionUncertain && c.Notes != nil)
 }
 
-// recordInRefusal returns the fields that [Engine.executeAfterSeeing] needs. isComplete is false if a
+// recordInRefusal returns the fields that [Engine.claimAfterSeeing] needs. isComplete is false if a
 // wrapper dropped those that it doesn't know.
 func recordInRefusal(res *driver.ClaimResult) (record driver.Record, isComplete bool) {
 	return driver.Record{

@@ -16,6 +16,7 @@ import (
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/codec/aead"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/typename"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -49,7 +50,7 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 			driver.ErrCommitted:      plain + "the function has committed its transaction (do not call Commit, because idem does that)",
 		} {
 			named := reflect.Indirect(reflect.ValueOf(err)).Type()
-			if got := fmt.Sprintf("%s.%s: %v", named.PkgPath(), named.Name(), err); got != want {
+			if got := fmt.Sprintf("%s.%s: %v", typename.Stable(named.PkgPath()), named.Name(), err); got != want {
 				t.Errorf("got  %s\nwant %s", got, want)
 			}
 		}
@@ -92,8 +93,8 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 		why, dir string
 		literals []string
 	}{
-		{"stored", "internal/protocol/former", []string{"moved to another key"}},
-		{"stored", "internal/protocol/steps", []string{"step without result"}},
+		{"stored", "internal/former", []string{"moved to another key"}},
+		{"stored", "internal/call", []string{"step without result"}},
 		{"stored", "internal/engine", []string{"note of a call, version 1"}},
 		{"stored", "internal/format/outcome", []string{"with values, version 1: "}},
 		{"part of keys and fingerprints", "internal/format/identity", []string{"without a key", "idem.Later", "idem fingerprint key"}},
@@ -115,8 +116,9 @@ func TestTextThatIsStoredOrMatchedNeverChanges(t *testing.T) {
 		{"read by clients", "transports/idemmcp", []string{"idempotency_key", "idempotency_code", "idempotency_replayed"}},
 		{"matched in skip messages", "conformance", []string{"needs "}},
 		{"read by scripts", "internal/format/identity", []string{"hex:"}},
-		{"searched for in logs", ".", []string{
-			"a job has failed, and will be tried again", "a resumed function has failed", "reconciler failed",
+		{"searched for in logs", "internal/core", []string{"reconciler failed"}},
+		{"searched for in logs", "internal/wrap", []string{
+			"a job has failed, and will be tried again", "a resumed function has failed",
 			"idem: looking for unfinished keys has failed", "idem: resumed calls hang",
 		}},
 		{"searched for in logs", "internal/engine", []string{"empty transaction", "separate transaction", "committed without a result"}},

@@ -14,6 +14,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/wrap"
 )
 
 func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
@@ -22,7 +23,7 @@ func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
 		t.Helper()
 		store, key := allstores.Open(t, name), idem.KeyOf(strings.Clone)
 		fail := func(context.Context, string) error { return errBrokerDown }
-		wrap := func(op *idem.Operation, name string, kind idem.WrapOption) func(context.Context, string) (bool, error) {
+		wrapAs := func(op *idem.Operation, name string, kind idem.WrapOption) func(context.Context, string) (bool, error) {
 			call, err := idem.Wrap(op, name, key, func(ctx context.Context, _ string) (bool, error) {
 				return false, errors.Join(failedStep(ctx, "reserve", nil), errBrokerDown)
 			}, kind)
@@ -35,15 +36,15 @@ func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
 			publish, err := idem.Later(earlier, "publish", key, fail)
 			testenv.Must(t, err)
 			testenv.Must(t, errors.Join(publish(t.Context(), "13"), publish(t.Context(), "14"), earlier.Drain(t.Context())))
-			_, _ = wrap(earlier, "charge", idem.UntilDone())(t.Context(), "order-7")
-			_, _ = wrap(earlier, "export", idem.Resumable())(t.Context(), "report-1")
+			_, _ = wrapAs(earlier, "charge", idem.UntilDone())(t.Context(), "order-7")
+			_, _ = wrapAs(earlier, "export", idem.Resumable())(t.Context(), "report-1")
 		}
 
 		renamed := stores.Operation(t, "events", store, idem.AtLeastOnce)
 		testenv.Must(t, testenv.ErrorOf(idem.Later(renamed, "send", key, fail)))
-		wrap(renamed, "export", idem.Resumable())
+		wrapAs(renamed, "export", idem.Resumable())
 
-		backlogs, err := core.Of(renamed).Backlogs(t.Context())
+		backlogs, err := wrap.Backlogs(t.Context(), core.Of(renamed))
 		testenv.Must(t, err)
 		got := map[string]int{}
 		for _, b := range backlogs {
@@ -54,7 +55,7 @@ func TestBacklogsOnSQLIncludeTheFunctionsThatThisProcessLacks(t *testing.T) {
 		}
 
 		for overdue, want := range map[time.Duration][]string{-time.Second: {"publish"}, time.Hour: nil} {
-			if got, err := core.Of(renamed).StrandedHandlers(t.Context(), overdue); err != nil || !slices.Equal(got, want) {
+			if got, err := wrap.StrandedHandlers(t.Context(), core.Of(renamed), overdue); err != nil || !slices.Equal(got, want) {
 				t.Errorf("jobs overdue by %v: got the missing handlers %q and %v, want %q", overdue, got, err, want)
 			}
 		}

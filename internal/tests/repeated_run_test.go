@@ -12,7 +12,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/core"
+	api "github.com/idem-go/idem/internal/api"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 )
@@ -148,7 +148,7 @@ func TestEveryRunStoresOnlyADeclaredFailure(t *testing.T) {
 func TestFailureInDoubtIsReportedOnce(t *testing.T) {
 	t.Parallel()
 	op, texts := reporting(t, idem.NoticeUnclassified)
-	for _, err := range []error{context.DeadlineExceeded, core.ErrErrorResult, core.ErrErrorResult} {
+	for _, err := range []error{context.DeadlineExceeded, api.ErrErrorResult, api.ErrErrorResult} {
 		_ = idem.Do(t.Context(), "k", failWith(err), idem.On(op))
 	}
 	if len(*texts) != 1 || !strings.Contains((*texts)[0], "an earlier run") {

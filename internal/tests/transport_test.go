@@ -20,6 +20,8 @@ import (
 	"github.com/idem-go/idem/internal/testenv/fakes/spy"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
+	"github.com/idem-go/idem/internal/transportkit"
+	"github.com/idem-go/idem/internal/wrap"
 )
 
 func TestAbandonedRunKeepsItsKeyUntilTheLeaseExpires(t *testing.T) {
@@ -28,7 +30,7 @@ func TestAbandonedRunKeepsItsKeyUntilTheLeaseExpires(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			op := stores.Operation(t, "payments", allstores.Open(t, name), idem.AtLeastOnce)
 			_ = idem.Do(t.Context(), "pay-1", func(ctx context.Context) error {
-				core.Abandon(ctx)
+				transportkit.Abandon(ctx)
 				return context.DeadlineExceeded
 			}, idem.On(op))
 
@@ -67,7 +69,7 @@ func TestPeekHidesAnOutcomeUntilTheStoreConfirmsIt(t *testing.T) {
 		store := spy.New(t)
 		op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
 		isVisible := func() bool {
-			_, found := core.Of(op).Peek(t.Context(), core.Address{Key: "pay-42"})
+			_, found := transportkit.Peek(t.Context(), core.Of(op), transportkit.Address{Key: "pay-42"})
 			return found
 		}
 		var early bool
@@ -96,21 +98,17 @@ func TestPurposeGivesARandomKeyOutsideARun(t *testing.T) {
 func TestDeclarationsOfATransportDoNothingOutsideARun(t *testing.T) {
 	t.Parallel()
 	op := memoryOperation(t, idem.AtLeastOnce)
-	core.Abandon(t.Context())
-	core.ExpectRetry(t.Context(), time.Hour)
-	core.DeclareFailed(t.Context())
+	transportkit.Abandon(t.Context())
+	transportkit.ExpectRetry(t.Context(), time.Hour)
+	transportkit.DeclareFailed(t.Context())
 	wantCall(t, new(charge), op, nil)
 }
-
-type keylessOption struct{ idem.Option }
-
-func (keylessOption) Hint() core.Hint { return core.Keyless }
 
 func TestMessageWithoutAKeyKeepsTheFailurePolicyOfALeasedOperation(t *testing.T) {
 	t.Parallel()
 	op := memoryOperation(t, idem.AtMostOnce)
 	pay := &charge{Err: idem.Permanent(errDeclined)}
-	res, err := idem.ExecuteResult(t.Context(), "random", pay.Run, idem.On(op), keylessOption{})
+	res, err := idem.ExecuteResult(t.Context(), "random", pay.Run, idem.On(op), transportkit.Keyless)
 	if !errors.Is(err, errDeclined) || res.LeftUnknown {
 		t.Errorf("got %+v, %v, want a decline that leaves no unknown outcome", res.Info, err)
 	}
@@ -119,7 +117,7 @@ func TestMessageWithoutAKeyKeepsTheFailurePolicyOfALeasedOperation(t *testing.T)
 func TestPeekFindsNothingForAMissingOrInvalidKey(t *testing.T) {
 	t.Parallel()
 	for _, key := range []string{"pay-42", " "} {
-		if _, found := core.Of(memoryOperation(t, idem.AtLeastOnce)).Peek(t.Context(), core.Address{Key: key}); found {
+		if _, found := transportkit.Peek(t.Context(), core.Of(memoryOperation(t, idem.AtLeastOnce)), transportkit.Address{Key: key}); found {
 			t.Errorf("got a record for %q, want none", key)
 		}
 	}
@@ -158,29 +156,29 @@ func TestTransportDecodesOnlyAResultThatItsFunctionStored(t *testing.T) {
 		"outage":           {err: idem.ErrStore},
 	} {
 		op := operationOn(t, &storedAs{spy.New(t), row.outcome}, idem.AtLeastOnce)
-		got, err := core.Of(op).Inspect(t.Context(), core.Address{Key: "pay-42"}, new(int))
+		got, err := transportkit.Inspect(t.Context(), core.Of(op), transportkit.Address{Key: "pay-42"}, new(int))
 		if got.ResultDecoded != row.decoded || got.ResultOmitted != row.omitted || !errors.Is(err, row.err) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
 
-	_, err := core.Of(memoryOperation(t, idem.AtLeastOnce)).Inspect(t.Context(), core.Address{Key: " "}, new(int))
+	_, err := transportkit.Inspect(t.Context(), core.Of(memoryOperation(t, idem.AtLeastOnce)), transportkit.Address{Key: " "}, new(int))
 	wantError(t, err, idem.ErrInvalidKey)
 }
 
 func TestFailureThatATransportEncodesKeepsItsRegisteredErrors(t *testing.T) {
 	t.Parallel()
-	transport := core.Of(memoryOperation(t, idem.AtLeastOnce, namesDeclined))
+	op := core.Of(memoryOperation(t, idem.AtLeastOnce, namesDeclined))
 	for failure, registered := range map[error]bool{errDeclined: true, errBrokerDown: false} {
-		stored, named := transport.EncodeFailure(failure)
-		got := transport.DecodeFailure(stored)
+		stored, named := transportkit.EncodeFailure(op, failure)
+		got := transportkit.DecodeFailure(op, stored)
 		if named != registered || errors.Is(got.Err, failure) != registered || got.Message != failure.Error() {
 			t.Errorf("%v: got %#v, and named is %v", failure, got, named)
 		}
 	}
 
-	stored, _ := core.Of(memoryOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithCodec(indentingCodec{}))).EncodeFailure(errDeclined)
-	if got := transport.DecodeFailure(stored); got.Err != nil || got.Message != errDeclined.Error() {
+	stored, _ := transportkit.EncodeFailure(core.Of(memoryOperation(t, idem.AtLeastOnce, namesDeclined, idem.WithCodec(indentingCodec{}))), errDeclined)
+	if got := transportkit.DecodeFailure(op, stored); got.Err != nil || got.Message != errDeclined.Error() {
 		t.Errorf("got %#v from an unknown codec, want only the text", got)
 	}
 }
@@ -197,14 +195,14 @@ func TestBacklogsCountTheWaitingJobsOfEachName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := spy.New(t)
 		leaveWaiting(t, store, strings.Clone, "13", "14")
-		backlogs := func(d driver.Driver) ([]core.Backlog, error) {
+		backlogs := func(d driver.Driver) ([]wrap.Backlog, error) {
 			op := stores.Operation(t, "events", d, idem.AtLeastOnce)
 			testenv.Must(t, testenv.ErrorOf(idem.Later(op, "send", keyIsInput, discard, idem.WithFormerName("publish"))))
 			testenv.Must(t, testenv.ErrorOf(idem.Wrap(op, "checkout", cartID, new(checkout).run, idem.Resumable(), idem.WithoutFingerprint())))
-			return core.Of(op).Backlogs(t.Context())
+			return wrap.Backlogs(t.Context(), core.Of(op))
 		}
 
-		want := []core.Backlog{{Name: "send"}, {Name: "publish", Calls: 2}}
+		want := []wrap.Backlog{{Name: "send"}, {Name: "publish", Calls: 2}}
 		if got, err := backlogs(store); err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %+v, %v, want %+v", got, err, want)
 		}

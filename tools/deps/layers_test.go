@@ -20,7 +20,14 @@ var layers = []string{
 	"internal/testenv",
 	"internal/admin",
 	".",
+	"internal/transportkit",
+	"internal/wrap",
+	"internal/settle",
+	"internal/call",
+	"internal/former",
+	"internal/coding",
 	"internal/core",
+	"internal/api",
 	"internal/protocol",
 	"internal/engine",
 	"internal/format",
@@ -67,14 +74,14 @@ func TestNoLayerImportsOneAboveIt(t *testing.T) {
 	}
 }
 
-// These protocols stay free to change only while adapters reach them through the root or core.
+// These protocols stay free to change only while adapters reach them through the root or transportkit.
 func TestOnlyTheLayersUseTheProtocols(t *testing.T) {
 	t.Parallel()
 
-	protocols := []string{"internal/protocol/former", "internal/protocol/resolve", "internal/protocol/steps"}
+	protocols := []string{"internal/former", "internal/protocol/nested", "internal/protocol/resolve"}
 	eachImport(t, ".", func(file, imported string) {
 		if isBelowAny(imported, protocols) && layerOf(path.Dir(file)) < 0 {
-			t.Errorf("%s must not import %s: go through package idem or core instead", file, imported)
+			t.Errorf("%s must not import %s: go through package idem or transportkit instead", file, imported)
 		}
 	})
 }

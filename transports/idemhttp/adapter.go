@@ -6,9 +6,10 @@ import (
 	"net/http"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/call"
 	"github.com/idem-go/idem/internal/failure"
 	"github.com/idem-go/idem/internal/format/outcome"
+	"github.com/idem-go/idem/internal/transportkit"
 	"github.com/idem-go/idem/transports/internal/chain"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
@@ -78,7 +79,7 @@ func (a adapter) finishAfterTimeout(x *handlerRun) (Response, error) {
 		x.rec.endRecording()
 		x.warnOnce(x.request, handlerAbandonedText, handlerAbandonedHint)
 		// The handler is still running. Releasing its key now would let a retry run alongside it.
-		core.Abandon(x)
+		transportkit.Abandon(x)
 		return Response{}, handler.NotStored(x, x.op, errHandlerAbandoned)
 	}
 
@@ -163,7 +164,7 @@ func (a adapter) errorStatus() int {
 func (a adapter) errorMayBeOutcome(x *handlerRun, err error, status int) bool {
 	switch {
 	// The status describes only the step that failed, not the whole request.
-	case failure.UnfinishedSteps(core.Of(x.op).MarkIfUnfinished(x, err)) != nil:
+	case failure.UnfinishedSteps(call.MarkIfUnfinished(x, err)) != nil:
 		return false
 	// Timeout middleware sends this status without knowing what the handler did.
 	case status == http.StatusRequestTimeout:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/transportkit"
 	"github.com/idem-go/idem/transports/internal/chain"
 )
 
@@ -47,7 +48,7 @@ func (a adapter) encodeErrors(op *idem.Operation) (stored []storedError, lossles
 
 func (a adapter) encodeError(op *idem.Operation, err error) (stored storedError, lossless bool) {
 	own := a.link.Errors
-	failure, named := core.Of(op).EncodeFailure(err)
+	failure, named := transportkit.EncodeFailure(core.Of(op), err)
 	if own == nil {
 		return storedError{Failure: failure}, named
 	}
@@ -66,7 +67,7 @@ func (a adapter) encodeError(op *idem.Operation, err error) (stored storedError,
 }
 
 func decodeFailure(op *idem.Operation, stored []byte) error {
-	failure := core.Of(op).DecodeFailure(stored)
+	failure := transportkit.DecodeFailure(core.Of(op), stored)
 	return &idem.ReplayedError{Name: failure.Name, Message: failure.Message, Err: failure.Err}
 }
 

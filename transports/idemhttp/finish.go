@@ -8,7 +8,7 @@ import (
 	"strconv"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/transportkit"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -52,7 +52,7 @@ func (x *handlerRun) finishAfterResponse(previous *handlerRun) (Response, error)
 		return Response{}, x.releaseUnroutedKey()
 	case !x.shouldStoreResponse() || x.reportedErrPreventsStoring():
 		return Response{}, handler.NotStored(x, x.op, cmp.Or(x.handlerErr, x.reportedErr, error(notFinalError(x.rec.status))))
-	case x.rec.status >= http.StatusBadRequest && core.HasPendingCall(x):
+	case x.rec.status >= http.StatusBadRequest && transportkit.HasPendingCall(x):
 		return Response{}, handler.NotStored(x, x.op, idem.ErrPending)
 	case previous != nil && x.rerunSeemsToSkipHandler(previous):
 		return Response{}, errCannotRerunHandler

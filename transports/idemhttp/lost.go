@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/transportkit"
 	"github.com/idem-go/idem/transports/internal/handler"
 )
 
@@ -24,7 +24,7 @@ func isLost(res Response) bool { return res.Status < http.StatusOK }
 // response_omitted tells the client that its transaction committed, which only the commit mark can
 // prove.
 func (x *handlerRun) deferToCommitMark(placeholder Response) Response {
-	markIsExpected, markSuffices := core.CommitMark(x)
+	markIsExpected, markSuffices := transportkit.CommitMark(x)
 	switch {
 	case markSuffices:
 		// With nothing stored, the retry looks for the mark. Failing the run would do that too, but

@@ -24,17 +24,13 @@ type drainer struct {
 }
 
 // latestJob is allocated for each job, so that a drain can tell whether another one began meanwhile.
-type latestJob struct{ op *idem.Operation }
+type latestJob struct{ op *core.Operation }
 
-// noteJob implements [core.JobWatcher].
-func (d *drainer) noteJob(operation any) {
-	if op, ok := operation.(*idem.Operation); ok {
-		d.withJobs.Store(core.Of(op).Engine, &latestJob{op})
-	}
-}
+// noteJob implements [wrap.JobWatcher].
+func (d *drainer) noteJob(op *core.Operation) { d.withJobs.Store(op.Engine, &latestJob{op}) }
 
 // nextWithJobs returns any operation that received a job since its last drain, or nil.
-func (d *drainer) nextWithJobs() *idem.Operation {
+func (d *drainer) nextWithJobs() *core.Operation {
 	for _, value := range d.withJobs.Range {
 		if job, ok := value.(*latestJob); ok {
 			return job.op
@@ -68,23 +64,23 @@ func (d *drainer) end(invocation context.Context) {
 		ctx, cancel = context.WithDeadline(needed, deadline.Add(-responseTime))
 		defer cancel()
 	}
-	drain := func(op *idem.Operation) {
+	drain := func(op *core.Operation) {
 		if needed.Err() != nil {
 			return
 		}
-		latest, _ := d.withJobs.Load(core.Of(op).Engine)
+		latest, _ := d.withJobs.Load(op.Engine)
 		err := op.Drain(ctx)
 		if needed.Err() != nil {
 			return
 		}
-		d.withJobs.CompareAndDelete(core.Of(op).Engine, latest)
+		d.withJobs.CompareAndDelete(op.Engine, latest)
 		if err != nil {
-			loggerOf(op).ErrorContext(invocation, "idemlambda: an outcome may not be stored", "error", err)
+			op.Logger().ErrorContext(invocation, "idemlambda: an outcome may not be stored", "error", err)
 		}
 	}
 
 	for _, op := range d.operations {
-		drain(op)
+		drain(core.Of(op))
 	}
 	// A job can enqueue another one on an operation that was already drained.
 	for op := d.nextWithJobs(); op != nil && needed.Err() == nil; op = d.nextWithJobs() {

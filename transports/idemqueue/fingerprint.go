@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/value/shape"
+	"github.com/idem-go/idem/internal/wrap"
 )
 
 // contentFields maps each broker's message type to the name under which idem.WithInputFingerprint finds
@@ -55,7 +55,7 @@ func wrapWithFingerprint[M, Out any](
 	}
 
 	wrapped, err := idem.WrapResult(op, name, key, fn, opts...)
-	if errors.Is(err, core.ErrNoFingerprint) {
+	if errors.Is(err, wrap.ErrNoFingerprint) {
 		return nil, configError(fmt.Sprintf("handler %q would drop a different message with a used key; to catch that, pass %s, "+
 			"or pass idem.WithoutFingerprint() if a key's message never changes (neither changes your keys)", name, advice))
 	}
@@ -65,8 +65,8 @@ func wrapWithFingerprint[M, Out any](
 // comparedFields returns the fields of the last idem.WithInputFingerprint, which is the one that counts.
 func comparedFields(opts []idem.WrapOption) (fields []string, found bool) {
 	for _, o := range slices.Backward(opts) {
-		if option, ok := o.(core.InputFingerprintOption); ok {
-			return option.Fields(), true
+		if option, ok := o.(wrap.InputFingerprintOption); ok {
+			return option.Fields, true
 		}
 	}
 	return nil, false
@@ -101,13 +101,9 @@ func contentFieldOf(t reflect.Type) string {
 	return contentFields[t.PkgPath()+"."+t.Name()]
 }
 
-// contentOption implements [core.ComparedPartOption], so that a binary header can't keep a message from
-// being handled. It leaves the fingerprint of every other message unchanged.
-type contentOption struct {
-	idem.WrapOption // always nil; embedded only to implement that interface
-
-	field reflect.StructField
-}
+// messageContent narrows a message to one field, so that a binary header can't keep the message from being
+// handled. It leaves the fingerprint of every other message unchanged.
+type messageContent struct{ field reflect.StructField }
 
 // compareOnly returns the option that hides all but a message's content from its fingerprint. There's
 // none for content that comes from a method, which is already hashed alone, or for SQS, which sends JSON.
@@ -124,11 +120,10 @@ func compareOnly(message reflect.Type, content string) []idem.WrapOption {
 	if !field.Type.AssignableTo(reflect.TypeFor[[]byte]()) && field.Type != reflect.TypeFor[map[string]string]() {
 		return nil
 	}
-	return []idem.WrapOption{contentOption{field: field}}
+	return []idem.WrapOption{wrap.ComparedPartOption{PartOf: messageContent{field}.partOf}}
 }
 
-// ComparedPart implements [core.ComparedPartOption].
-func (o contentOption) ComparedPart(message any) (part any, hasPassword bool) {
+func (o messageContent) partOf(message any) (part any, hasPassword bool) {
 	whole := reflect.Indirect(reflect.ValueOf(message))
 	if whole.Kind() != reflect.Struct {
 		return message, false

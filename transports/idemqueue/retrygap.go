@@ -4,7 +4,8 @@ import (
 	"context"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	"github.com/idem-go/idem/internal/call"
+	"github.com/idem-go/idem/internal/transportkit"
 	"github.com/idem-go/idem/transports/internal/delivery"
 )
 
@@ -19,7 +20,7 @@ func (c *consumer[M, Out]) callHandler(ctx context.Context, message delivery.Mes
 	retried := true
 	defer func() {
 		if retried {
-			core.ExpectRetry(ctx, message.RetryGap)
+			transportkit.ExpectRetry(ctx, message.RetryGap)
 		}
 	}()
 	out, err := c.fn(delivery.ForHandler(ctx), m)
@@ -31,7 +32,7 @@ func (c *consumer[M, Out]) callHandler(ctx context.Context, message delivery.Mes
 // the queue's own schedule. Keeping any other key longer could make a later job skip its steps, or
 // refuse a corrected one.
 func (c *consumer[M, Out]) isRetriedWithBackoff(ctx context.Context, message delivery.Message, err error) bool {
-	err = core.Of(c.op).MarkIfUnfinished(ctx, err)
+	err = call.MarkIfUnfinished(ctx, err)
 	attempt, ok := idem.FromContext(ctx)
 	if !ok {
 		return false

@@ -6,7 +6,7 @@
 // primary key stops a second transaction from committing for the same key.
 //
 //   - The engine puts its [Run] in the function's context. The SQL and pgx drivers find that run
-//     with [Transaction], and package idem with [FindRun].
+//     with [Transaction], and package call with [FindRun].
 //   - The SQL driver provides [Marks] among its traits. The engine and package admin use them, and
 //     idemtest wraps them.
 //   - The adapters for gin and Fiber call [RegisterRouter], so that FindRun can look behind their

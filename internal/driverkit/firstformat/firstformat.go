@@ -1,4 +1,4 @@
-// Package firstformat lets stores tell package idem about records in the first format, which used
+// Package firstformat lets stores tell idem about records in the first format, which used
 // different scopes for the keys of wrapped functions and HTTP routes. See idem.WithFirstFormat.
 //
 // The SQL and Redis drivers put a [Detector] in their traits, and package former asks it. No other

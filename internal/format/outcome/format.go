@@ -16,6 +16,7 @@ import (
 
 	"github.com/idem-go/idem/codec"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/typename"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
 )
 
@@ -231,7 +232,7 @@ func (f *Format) Open(key driver.Key, stored []byte) ([]byte, error) {
 // pointer.
 func safeErrorText(err error) (text string) {
 	if Guard(func() error { text = err.Error(); return nil }) != nil {
-		return fmt.Sprintf("%T", err)
+		return typename.Stable(fmt.Sprintf("%T", err))
 	}
 	return text
 }

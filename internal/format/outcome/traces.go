@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"reflect"
 	"slices"
+
+	"github.com/idem-go/idem/internal/base/typename"
 )
 
 // Traces identify the errors that a failure wrapped by hashing each one's type and message. They
@@ -24,7 +26,7 @@ type Traced interface{ Traces() Traces }
 
 func hashError(err error) errorHash {
 	t := reflect.TypeOf(err)
-	sum := sha256.Sum256([]byte(BaseType(t).PkgPath() + "\x00" + t.String() + "\x00" + safeErrorText(err)))
+	sum := sha256.Sum256([]byte(typename.Stable(BaseType(t).PkgPath()) + "\x00" + typename.Stable(t.String()) + "\x00" + safeErrorText(err)))
 	return errorHash(sum[:len(errorHash{})])
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/codec"
+	"github.com/idem-go/idem/internal/base/typename"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
 	"github.com/idem-go/idem/internal/value/shape"
 )
@@ -93,7 +94,7 @@ func TypeName(t reflect.Type) string { return qualifiedTypeName(BaseType(t)) }
 func qualifiedTypeName(t reflect.Type) string {
 	switch {
 	case t.Name() != "" && t.PkgPath() != "":
-		return t.PkgPath() + "." + t.Name() // Name contains the import paths of type arguments
+		return typename.Stable(t.PkgPath() + "." + t.Name()) // Name contains the import paths of type arguments
 	case t.Name() != "":
 		return t.Name()
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	api "github.com/idem-go/idem/internal/api"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 )
 
@@ -81,7 +81,7 @@ func reasonOf(e *idem.Error) Reason {
 		return KeyReused
 	case is(idem.ErrKeyExpired):
 		return KeyExpired
-	case is(idem.ErrResultOmitted) && errors.Is(e.Err, core.ErrOnlyCommitted):
+	case is(idem.ErrResultOmitted) && errors.Is(e.Err, api.ErrOnlyCommitted):
 		return OnlyCommitted
 	case is(idem.ErrResultOmitted):
 		return ResponseOmitted

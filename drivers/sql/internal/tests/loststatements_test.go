@@ -179,7 +179,7 @@ func TestApplicationsLostStatementIsTransientUnlessItsSQLNamesIt(t *testing.T) {
 			testenv.ErrorOf(f.db.ExecContext(t.Context(), "EXECUTE missing")):            false,
 			testenv.ErrorOf(f.db.ExecContext(t.Context(), "DEALLOCATE PREPARE missing")): false,
 		} {
-			if got := core.Of(op).IsTransient(err); got != want {
+			if got := core.Of(op).Classifier().IsKnownTransient(err); got != want {
 				t.Errorf("%v counts as an outage: %v, want %v", err, got, want)
 			}
 		}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/internal/core"
+	api "github.com/idem-go/idem/internal/api"
 	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -33,7 +33,7 @@ var errorsByName = []struct {
 	{"mismatch", &idem.Error{Reason: idem.ErrMismatch}},
 	{"expired", &idem.Error{Reason: idem.ErrKeyExpired}},
 	{"omitted", &idem.Error{Reason: idem.ErrResultOmitted}},
-	{"only committed", &idem.Error{Reason: idem.ErrResultOmitted, Err: core.ErrOnlyCommitted}},
+	{"only committed", &idem.Error{Reason: idem.ErrResultOmitted, Err: api.ErrOnlyCommitted}},
 	{"unreadable", &idem.Error{Reason: idem.ErrUnreadable}},
 	{"store", &idem.Error{Reason: idem.ErrStore, RetryAfter: delay}},
 	{"store, caused by another reason", &idem.Error{Reason: idem.ErrStore, Err: idem.ErrMismatch}},

@@ -1,0 +1,227 @@
+package call
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/protocol/steprecord"
+)
+
+// A permanent failure speaks only for the work that its run reached. If an earlier run began other work,
+// as before a deployment added a check, that work may have charged a card.
+
+// reachedStep describes a step's record when a rerun first claimed or replayed it.
+type reachedStep struct {
+	isEarlier     bool      // an earlier run began it
+	inEveryRun    bool      // each of the call's runs attempted it
+	began         time.Time // its first attempt
+	hasOutcome    bool      // it succeeded or was replayed, which accounts for the steps inside it
+	askedProvider bool      // so its failure is the provider's response, and not a check before an inner step
+}
+
+type reachedSteps map[stepPath]reachedStep
+
+func (t *stepTracker) noteReached(p stepPath, kind stepKind, a *stepAnswer, err error) {
+	isReplay := !a.Ran && a.Record.Decision == driver.DecisionCompleted
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if kind != lookedUpStep && (isReplay || a.Recorded) {
+		t.notes.ordinary--
+	}
+	if !p.run.FollowsRun() || !a.Ran && !isReplay {
+		return
+	}
+
+	step, isKnown := t.notes.reached[p]
+	if !isKnown {
+		step.isEarlier = isReplay || a.Record.Attempt > 1
+		step.inEveryRun = a.Ran && a.Record.Attempt == p.run.Attempt
+		step.began = time.UnixMicro(a.Record.Generation)
+	}
+	step.hasOutcome = isReplay || err == nil
+	step.askedProvider = kind == lookedUpStep || t.started[p].usedProviderKey
+	if t.notes.reached == nil {
+		t.notes.reached = reachedSteps{}
+	}
+	t.notes.reached[p] = step
+}
+
+func (t *stepTracker) reachedSteps() reachedSteps {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.notes.reached)
+}
+
+// hiddenByFailure describes the work of earlier runs that this run's permanent failure doesn't account
+// for, or returns "" if there's none. Call it after [stepRunner.endRun].
+func (r stepRunner) hiddenByFailure(ctx context.Context) (string, error) {
+	if !r.run.FollowsRun() {
+		return "", nil
+	}
+	switch call := r.call.steps.callNote(); {
+	case r.call.steps.countAsked(call.Keys) < len(call.Keys):
+		return "an earlier run asked for a provider's key that this run did not", nil
+	case call.MayHaveSent:
+		return "an earlier run was interrupted outside of steps, and this run asked for no provider's key", nil
+	}
+
+	reached := r.call.steps.reachedSteps()
+	finished, err := steprecord.FinishedWithMarkers(ctx, r.call.Op.Driver, r.run.Key, r.run.Generation)
+	if err != nil {
+		return "", err
+	}
+	names := reached.missedFinished(finished)
+	if !r.run.FoundNotRun {
+		interrupted, err := r.missedInterrupted(ctx, reached)
+		if err != nil {
+			return "", err
+		}
+		names = slices.Concat(names, interrupted, reached.missedMarked(finished))
+	}
+	if names = reached.outsideOutcomes(names); len(names) == 0 {
+		return "", nil
+	}
+	return fmt.Sprintf("an earlier run began the steps %q, which this run did not reach", names), nil
+}
+
+// checkNoLookupAbandoned refuses a run's success if the run never reached an interrupted step with a lookup,
+// as after a deployment renamed it. Nothing would ever ask about that step's request. It returns nil if the
+// store can't tell, because the run did succeed.
+func (r stepRunner) checkNoLookupAbandoned() error {
+	if !r.run.FollowsRun() || r.run.FoundNotRun || !r.call.steps.callNote().HasLookup {
+		return nil
+	}
+	var names []string
+	begun, _ := r.call.steps.notes.earlierSteps()
+	for _, step := range begun {
+		name := steprecord.InterruptedName(&step, r.run.Key, r.run.Generation)
+		if name != "" && owner.NoteOf(step.Owner).HasLookup && !r.call.steps.hasCalled(step.Key) {
+			names = append(names, name)
+		}
+	}
+	if names = r.call.steps.reachedSteps().outsideOutcomes(names); len(names) > 0 {
+		return r.refuse(names[0], abandonedText)
+	}
+	return nil
+}
+
+// hasCalled reports whether the function called the step with this key, even if that step had to wait.
+func (t *stepTracker) hasCalled(step driver.Key) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for p := range t.started {
+		if p.recordKey() == step {
+			return true
+		}
+	}
+	return false
+}
+
+// missedInterrupted names the interrupted steps that the run didn't reach.
+func (r stepRunner) missedInterrupted(ctx context.Context, reached reachedSteps) (names []string, _ error) {
+	// Read them again, because a run that lost its lease may have begun another one.
+	begun, err := steprecord.Begun(ctx, r.call.Op.Driver, r.run.Key, r.run.Generation)
+	if err != nil {
+		return nil, err
+	}
+	isReached := map[driver.Key]bool{}
+	for p := range reached {
+		isReached[p.recordKey()] = true
+	}
+	for i := range begun.Steps {
+		if name := steprecord.InterruptedName(&begun.Steps[i], r.run.Key, r.run.Generation); name != "" && !isReached[begun.Steps[i].Key] {
+			names = append(names, name)
+		}
+	}
+	if !begun.Partial || reached.explainsEveryRun() {
+		return names, nil
+	}
+
+	call := driver.Record{Key: r.run.Key, Generation: r.run.Generation}
+	listed, err := steprecord.Interrupted(ctx, r.call.Op.Driver, &call, slices.Collect(maps.Keys(isReached))...)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		return nil, err
+	}
+	return append(names, listed...), nil
+}
+
+// explainsEveryRun reports whether all earlier runs stopped at one step, which this run got past or had
+// declined. That's the usual case, and it saves listing a whole scope.
+func (all reachedSteps) explainsEveryRun() bool {
+	for _, step := range all {
+		if step.inEveryRun && (step.hasOutcome || step.askedProvider) {
+			return true
+		}
+	}
+	return false
+}
+
+// byListedName has each step under its name as a success and as a failure.
+func (all reachedSteps) byListedName() map[string]reachedStep {
+	byName := make(map[string]reachedStep, 2*len(all))
+	for p, step := range all {
+		byName[steprecord.ListedName(p.displayName(), false)] = step
+		byName[steprecord.ListedName(p.displayName(), true)] = step
+	}
+	return byName
+}
+
+// missedFinished names the finished steps that the run didn't replay. A loop may skip the items that it
+// already finished, so steps don't count if the run continued at a later one where the first run stopped.
+func (all reachedSteps) missedFinished(finished []driver.Step) (names []string) {
+	var rejoined time.Time
+	for _, step := range all {
+		if step.inEveryRun && step.began.After(rejoined) {
+			rejoined = step.began
+		}
+	}
+	byName := all.byListedName()
+	for _, f := range steprecord.WithoutMarkers(finished) {
+		if _, isReached := byName[f.Name]; !isReached && f.CompletedAt.After(rejoined) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+// missedMarked names the steps that have a marker but no outcome, and that the run didn't reach. It finds
+// them even if the driver can't list records.
+func (all reachedSteps) missedMarked(finished []driver.Step) (names []string) {
+	byName := all.byListedName()
+	hasOutcome := map[string]bool{}
+	for _, f := range finished {
+		hasOutcome[steprecord.NameInList(f.Name)] = true
+	}
+	for _, f := range finished {
+		name, isMarker := steprecord.MarkedStep(f.Name)
+		isShortened := len(f.Name) == driver.MaxKeyPart // so it no longer matches its step's name
+		if _, isReached := byName[name]; isMarker && !isShortened && !isReached && !hasOutcome[name] {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// outsideOutcomes sorts the names, and drops those of steps inside one that has an outcome.
+func (all reachedSteps) outsideOutcomes(names []string) []string {
+	if len(names) == 0 {
+		return nil
+	}
+	byName := all.byListedName()
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool {
+		for outer, _, ok := strings.CutLast(name, " / "); ok; outer, _, ok = strings.CutLast(outer, " / ") {
+			if byName[outer].hasOutcome {
+				return true
+			}
+		}
+		return false
+	})
+}
