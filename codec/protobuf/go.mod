@@ -3,7 +3,7 @@ module github.com/idem-go/idem/codec/protobuf
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109011224-218763f7ad9b
+	github.com/idem-go/idem v0.0.0-20270109023541-5a813710b9c6
 	google.golang.org/protobuf v1.36.12
 )
 

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/idem-go/idem v0.0.0-20270109011224-218763f7ad9b
+	github.com/idem-go/idem v0.0.0-20270109023541-5a813710b9c6
 	go.uber.org/goleak v1.3.0
 )
 
