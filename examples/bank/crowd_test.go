@@ -25,13 +25,13 @@ func newOrder(ctx context.Context, path, key, from string, o order) *http.Reques
 // quietBank returns a bank without a broker or a cache, whose provider calls pay.
 func (d database) quietBank(t *testing.T, pay func(key string, o order) error) http.Handler {
 	t.Helper()
-	b := newBank(d.store, outside{
+	b := must(newBank(d.store, outside{
 		send:   func(context.Context, string, db.Transfer) error { return nil },
 		pay:    func(_ context.Context, key string, o order) error { return pay(key, o) },
 		forget: func(context.Context, string) {},
-	})
+	}))
 	t.Cleanup(func() { testenv.Must(t, b.events.Drain(context.WithoutCancel(t.Context()))) })
-	return b.routes(nil)
+	return must(b.routes(nil))
 }
 
 func (d database) number(t *testing.T, query string) (n int64) {

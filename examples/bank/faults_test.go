@@ -19,8 +19,8 @@ const lateRetry = 3 * 24 * time.Hour
 func TestDebitIsRolledBackIfTheCreditFails(t *testing.T) {
 	t.Parallel()
 	d, w := newDatabase(t), httptest.NewRecorder()
-	b := newBank(d.store, outside{forget: func(context.Context, string) { t.Error("a balance was dropped from the cache") }})
-	b.routes(nil).ServeHTTP(w, request(t.Context(), testenv.Nobody+"/transfers", "k", "nobody"))
+	b := must(newBank(d.store, outside{forget: func(context.Context, string) { t.Error("a balance was dropped from the cache") }}))
+	must(b.routes(nil)).ServeHTTP(w, request(t.Context(), testenv.Nobody+"/transfers", "k", "nobody"))
 	if err := d.audit(t.Context(), 0, 0); err != nil || w.Code != http.StatusNotFound {
 		t.Errorf("got the status %d and %v, want 404 and nil", w.Code, err)
 	}
@@ -30,15 +30,15 @@ func TestOrdersLogNoWarning(t *testing.T) { //nolint:paralleltest // it sets the
 	defer slog.SetDefault(slog.Default())
 	slog.SetDefault(slog.New(slog.NewTextHandler(testenv.Quiet(t), nil)))
 	d := newDatabase(t)
-	b := newBank(d.store, outside{
+	b := must(newBank(d.store, outside{
 		send:   func(context.Context, string, db.Transfer) error { return nil },
 		pay:    func(context.Context, string, order) error { return nil },
 		forget: func(context.Context, string) {},
-	})
+	}))
 
 	for range 2 {
-		b.routes(nil).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
-		b.routes(nil).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+		must(b.routes(nil)).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
+		must(b.routes(nil)).ServeHTTP(httptest.NewRecorder(), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
 	}
 	testenv.Must(t, b.events.Drain(t.Context()))
 	testenv.Must(t, d.audit(t.Context(), 1, 1))
@@ -70,7 +70,7 @@ func simulated(p *idemtest.Process, pay func(context.Context, string, order) err
 	send := p.Effect("event", append(event, idemtest.KeyedFor(7*24*time.Hour))...) // how long consumers remember a key
 	drop := p.Effect("drop", idemtest.After(), idemtest.MayRepeat(), idemtest.MayRemain(), idemtest.Optional())
 
-	b := newBank(p.Store(), outside{
+	b := must(newBank(p.Store(), outside{
 		pay: pay,
 		find: func(_ context.Context, key string) (bool, error) {
 			return payment != nil && payment.Find(key) != "", nil
@@ -80,7 +80,7 @@ func simulated(p *idemtest.Process, pay func(context.Context, string, order) err
 			return err
 		},
 		forget: func(ctx context.Context, owner string) { _, _ = drop.Do(ctx, owner) },
-	})
+	}))
 	p.Resume(b.events)
 	p.Resume(b.payouts)
 	return b
@@ -91,7 +91,7 @@ func TestTransferSurvivesEveryFault(t *testing.T) {
 	d := newDatabase(t)
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, nil, nil, idemtest.After())
-		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
+		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
 	}, d.emptied(), idemtest.WithLateRetry(lateRetry), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
 }
 
@@ -104,7 +104,7 @@ func TestPayoutSurvivesEveryFault(t *testing.T) {
 			_, err := payment.Do(ctx, key)
 			return err
 		}, payment, idemtest.After("payment"))
-		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
 	}, d.emptied(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }
 
@@ -113,6 +113,6 @@ func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
 	d := newDatabase(t)
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, func(context.Context, string, order) error { return errDeclined }, nil)
-		return idemtest.HTTP(b.routes(nil), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
+		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
 	}, d.emptied(), idemtest.WantFailure(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
 }

@@ -48,27 +48,55 @@ func main() {
 }
 
 func serve(ctx context.Context, s settings) error {
-	config := must(pgxpool.ParseConfig(s.Database))
+	config, err := pgxpool.ParseConfig(s.Database)
+	if err != nil {
+		return err
+	}
 	config.PingTimeout = time.Second // keeps hung connections from filling the pool
-	pool := must(pgxpool.NewWithConfig(ctx, config))
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
+	}
 	defer pool.Close()
-	must(pool.Exec(ctx, schema))
-	store := must(idempgx.Open(ctx, pool))
+	if _, err := pool.Exec(ctx, schema); err != nil {
+		return err
+	}
+	store, err := idempgx.Open(ctx, pool)
+	if err != nil {
+		return err
+	}
 	defer func() { _ = store.Close() }()
 
-	redis := must(rueidis.NewClient(must(rueidis.ParseURL(s.Broker))))
+	redisOptions, err := rueidis.ParseURL(s.Broker)
+	if err != nil {
+		return err
+	}
+	redis, err := rueidis.NewClient(redisOptions)
+	if err != nil {
+		return err
+	}
 	defer redis.Close()
 
 	balances := newBalances(pool)
 	payments := provider{s.Provider}
-	b := newBank(store, outside{send: broker{redis, s.Stream}.send, pay: payments.pay, find: payments.find, forget: balances.forget})
-	registry := must(idem.NewRegistry(nil, b.ledger, b.payouts, b.events))
-	err := registry.Verify(ctx)
+	b, err := newBank(store, outside{send: broker{redis, s.Stream}.send, pay: payments.pay, find: payments.find, forget: balances.forget})
+	if err != nil {
+		return err
+	}
+	registry, err := idem.NewRegistry(nil, b.ledger, b.payouts, b.events)
+	if err != nil {
+		return err
+	}
+	if err := registry.Verify(ctx); err != nil {
+		return err
+	}
+
+	routes, err := b.routes(balances.get)
 	if err != nil {
 		return err
 	}
 
-	server := &http.Server{Addr: s.Listen, Handler: b.routes(balances.get), ReadTimeout: time.Minute}
+	server := &http.Server{Addr: s.Listen, Handler: routes, ReadTimeout: time.Minute}
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	failed := make(chan error, 2)
 	go func() { failed <- registry.Resume(ctx) }()
@@ -82,12 +110,4 @@ func serve(ctx context.Context, s settings) error {
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), 45*time.Second)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(grace), registry.Drain(grace))
-}
-
-// must exits if the program can't start.
-func must[T any](value T, err error) T {
-	if err != nil {
-		log.Fatal(err)
-	}
-	return value
 }

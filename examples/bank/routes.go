@@ -16,8 +16,11 @@ import (
 
 func user(c *gin.Context) string { return c.GetString(gin.AuthUserKey) }
 
-func (b *bank) routes(balanceOf func(ctx context.Context, owner string) (int64, error)) http.Handler {
-	protect := must(idemhttp.New(b.ledger, idemgin.WithPrincipal(func(c *gin.Context) (string, error) { return user(c), nil })))
+func (b *bank) routes(balanceOf func(ctx context.Context, owner string) (int64, error)) (http.Handler, error) {
+	protect, err := idemhttp.New(b.ledger, idemgin.WithPrincipal(func(c *gin.Context) (string, error) { return user(c), nil }))
+	if err != nil {
+		return nil, err
+	}
 
 	app := gin.New()
 	app.Use(gin.Recovery(), answerErrors, gin.BasicAuth(gin.Accounts{"ada": "demo", "bob": "demo"}))
@@ -27,7 +30,7 @@ func (b *bank) routes(balanceOf func(ctx context.Context, owner string) (int64, 
 		cents, err := balanceOf(c.Request.Context(), user(c))
 		answer(c, http.StatusOK, cents, err)
 	})
-	return app
+	return app, nil
 }
 
 func (b *bank) postTransfer(c *gin.Context) {

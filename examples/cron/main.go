@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 	_ "time/tzdata"
@@ -41,7 +42,7 @@ func main() {
 }
 
 func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 
 	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
@@ -55,8 +56,18 @@ func run() error {
 		return err
 	}
 
-	resumed := make(chan error, 1)
-	go func() { resumed <- b.invoices.Resume(ctx) }()
+	var batches sync.WaitGroup
+	batches.Go(func() { billEveryHour(ctx, b) })
+	err = b.invoices.Resume(ctx)
+	stop()
+	batches.Wait()
+
+	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
+	defer cancel()
+	return errors.Join(err, b.invoices.Drain(grace), b.ledger.Drain(grace))
+}
+
+func billEveryHour(ctx context.Context, b *biller) {
 	for ctx.Err() == nil {
 		if err := b.billAll(ctx, time.Now(), customers); err != nil {
 			log.Print(err)
@@ -66,10 +77,6 @@ func run() error {
 		case <-time.After(time.Hour):
 		}
 	}
-
-	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
-	defer cancel()
-	return errors.Join(<-resumed, b.invoices.Drain(grace), b.ledger.Drain(grace))
 }
 
 func openBiller(ctx context.Context, db *sql.DB) (*biller, error) {

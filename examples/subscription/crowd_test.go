@@ -22,7 +22,7 @@ func TestConcurrentOrdersHaveOneSubscriptionAndOneReceiptForEachCharge(t *testin
 	db := crowd.Postgres(t, schema)
 	var charged sync.Map
 	var charges, receipts atomic.Int64
-	s := newService(must(idemsql.Open(t.Context(), db)), providers{
+	s := must(newService(must(idemsql.Open(t.Context(), db)), providers{
 		find: find,
 		charge: func(_ context.Context, key, card string, _ int64) (string, error) {
 			if card == "declined" {
@@ -40,7 +40,7 @@ func TestConcurrentOrdersHaveOneSubscriptionAndOneReceiptForEachCharge(t *testin
 			receipts.Add(1)
 			return nil
 		},
-	})
+	}))
 
 	statuses := crowd.Send(t, http.HandlerFunc(s.postSubscription), orders, func(i int) *http.Request {
 		body := fmt.Sprintf(`{"email":%q,"card":%q}`, address, []string{"visa", "unanswered", "declined"}[i%3])

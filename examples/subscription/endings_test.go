@@ -63,11 +63,11 @@ func (e ending) play(t *testing.T) string {
 	mails := &provider{next: e.mail, done: map[string]int{}}
 	db := newBubbleDatabase(t)
 	store := must(idemsql.Open(t.Context(), db))
-	s := newService(store, providers{
+	s := must(newService(store, providers{
 		charge: func(ctx context.Context, key, _ string, _ int64) (string, error) { return key, payments.do(ctx, key) },
 		find:   payments.find,
 		mail:   func(ctx context.Context, to, _ string) error { return mails.do(ctx, to) },
-	})
+	}))
 
 	first := post(t, s, "ann", "visa").Code
 	duplicate := post(t, s, "ann", "visa").Code

@@ -191,11 +191,11 @@ func newBubbleDatabase(t *testing.T) *sql.DB {
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	f := &fixture{db: newBubbleDatabase(t), failures: map[string]error{}}
-	f.service = newService(must(idemsql.Open(t.Context(), f.db)), providers{
+	f.service = must(newService(must(idemsql.Open(t.Context(), f.db)), providers{
 		charge: func(_ context.Context, key, _ string, _ int64) (string, error) { return key, f.call("charge") },
 		find:   find,
 		mail:   func(context.Context, string, string) error { return f.call("mail") },
-	})
+	}))
 	return f
 }
 

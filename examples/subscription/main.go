@@ -1,16 +1,8 @@
 // Command subscription charges a card, records the subscription once, and emails a receipt. It
 // reads a PostgreSQL connection string from DATABASE_URL.
 //
-// If an order outlasts its rerun window, its outcome becomes unknown. Unless its "charge" step
-// finished, ask the provider about the key that "idem show KEY --step charge --purpose provider"
-// prints, and record what you find with "idem resolve KEY --step charge":
-//
-//   - If the card was charged, pass --succeeded '"CHARGE_ID"'.
-//   - If there was no charge or you refunded it, pass --failed canceled --error declined, and the
-//     client receives a 402.
-//   - If there was no charge and the customer still wants the order, record nothing for the step.
-//
-// Then fix whatever stopped the order, and run "idem resolve KEY --not-run", so that Resume continues it.
+// If the provider's search can't tell what happened to an order, settle its "charge" step as
+// docs/how-to/settle-an-unknown-outcome.md describes.
 package main
 
 import (
@@ -37,31 +29,44 @@ func main() {
 }
 
 func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 
-	db := must(sql.Open("pgx", os.Getenv("DATABASE_URL")))
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		return err
+	}
 	defer db.Close()
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
-	must(db.ExecContext(ctx, schema))
-	store := must(idemsql.Open(ctx, db))
-	s := newService(store, providers{charge: charge, find: find, mail: mail})
-	registry := must(idem.NewRegistry(nil, s.orders, s.ledger, s.jobs))
-	err := registry.Verify(ctx)
+	if _, err := db.ExecContext(ctx, schema); err != nil {
+		return err
+	}
+	store, err := idemsql.Open(ctx, db)
 	if err != nil {
+		return err
+	}
+	s, err := newService(store, providers{charge: charge, find: find, mail: mail})
+	if err != nil {
+		return err
+	}
+	registry, err := idem.NewRegistry(nil, s.orders, s.ledger, s.jobs)
+	if err != nil {
+		return err
+	}
+	if err := registry.Verify(ctx); err != nil {
 		return err
 	}
 
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /subscriptions", s.postSubscription)
 	server := &http.Server{Addr: "localhost:8080", Handler: mux, ReadTimeout: 10 * time.Second}
-	ended := make(chan error, 2)
-	go func() { ended <- server.ListenAndServe() }()
-	go func() { ended <- registry.Resume(ctx) }()
+	failed := make(chan error, 2)
+	go func() { failed <- server.ListenAndServe() }()
+	go func() { failed <- registry.Resume(ctx) }()
 	select {
 	case <-ctx.Done():
-	case err = <-ended:
+	case err = <-failed:
 	}
 	stop()
 

@@ -41,7 +41,7 @@ func TestSubscriptionSurvivesEveryFault(t *testing.T) {
 	earlierVersions := idemtest.WithEarlierVersions("testdata/subscribe")
 
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		s := newService(p.Store(), simulatedProviders(p))
+		s := must(newService(p.Store(), simulatedProviders(p)))
 		p.Resume(s.orders)
 		p.Resume(s.jobs)
 
@@ -78,4 +78,11 @@ func newDatabase(tb testing.TB) *sql.DB {
 	tb.Cleanup(func() { _ = db.Close() })
 	must(db.ExecContext(tb.Context(), schema))
 	return db
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
 }

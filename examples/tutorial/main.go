@@ -24,7 +24,7 @@ func main() {
 }
 
 func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 
 	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
@@ -51,17 +51,17 @@ func run() error {
 	}
 
 	server := &http.Server{Addr: "localhost:8080", Handler: s.handler, ReadTimeout: 10 * time.Second}
-	ended := make(chan error, 2)
-	go func() { ended <- server.ListenAndServe() }()
-	go func() { ended <- s.events.Resume(ctx) }()
+	failed := make(chan error, 2)
+	go func() { failed <- server.ListenAndServe() }()
+	go func() { failed <- s.events.Resume(ctx) }()
 	log.Println("listening on", server.Addr)
 	select {
 	case <-ctx.Done():
-	case err = <-ended:
+	case err = <-failed:
 	}
 	stop()
 
-	grace, cancel := context.WithTimeout(context.Background(), 25*time.Second)
+	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(grace), s.payments.Drain(grace), s.events.Drain(grace))
 }

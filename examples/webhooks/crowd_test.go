@@ -26,15 +26,15 @@ func TestConcurrentEventsOfTheSameOrdersAreEachRecordedOnce(t *testing.T) {
 			t.Parallel()
 			db := crowd.Postgres(t, schema)
 			store := must(idemsql.Open(t.Context(), db))
-			deliveries := newDeliveries(store)
-			in := newInbox(store, deliveries, func(context.Context, string, string) error { return nil })
+			deliveries := must(newDeliveries(store))
+			in := must(newInbox(store, deliveries, func(context.Context, string, string) error { return nil }))
 
-			handler, body := receive(deliveries, book), one
+			handler, body := must(receive(deliveries, book)), one
 			switch recipe {
 			case "inbox":
-				handler = receive(deliveries, in.accept)
+				handler = must(receive(deliveries, in.accept))
 			case "array":
-				handler, body = receiveArray(deliveries), overlapping
+				handler, body = must(receiveArray(deliveries)), overlapping
 			}
 			statuses := crowd.Send(t, handler, events, func(i int) *http.Request { return delivery(body(i)) })
 			testenv.Must(t, in.jobs.Drain(t.Context()))
@@ -51,7 +51,7 @@ func TestConcurrentNoticesOfPaymentsWithRefundsAddUp(t *testing.T) {
 	t.Parallel()
 	const payments = 3
 	db := crowd.Postgres(t, schema)
-	handler := receiveID(newDeliveries(must(idemsql.Open(t.Context(), db))), func(_ context.Context, id string) (payment, error) {
+	handler := receiveID(must(newDeliveries(must(idemsql.Open(t.Context(), db)))), func(_ context.Context, id string) (payment, error) {
 		refunds := []refund{{ID: id + "-refund", Cents: 30}, {ID: id + "-chargeback", Cents: 100, Reversed: true}}
 		return payment{ID: id, Status: "paid", Order: "7", Cents: 900, Refunds: refunds}, nil
 	})

@@ -130,7 +130,7 @@ func (e jobEnding) play(t *testing.T) string {
 	recovers := time.Now().Add(e.outage)
 	var mu sync.Mutex
 	shipped := map[string]int{} // the service ships once for each key
-	in := newInbox(s.store, s.deliveries, func(ctx context.Context, key, _ string) error {
+	in := must(newInbox(s.store, s.deliveries, func(ctx context.Context, key, _ string) error {
 		if time.Now().Before(recovers) {
 			return errors.New("the service is down")
 		}
@@ -145,7 +145,7 @@ func (e jobEnding) play(t *testing.T) string {
 			<-ctx.Done()
 		}
 		return ctx.Err()
-	})
+	}))
 
 	first := statusOf(s.handler(in.accept), delivery(paid))
 	second := statusOf(s.handler(in.accept), delivery(paid))

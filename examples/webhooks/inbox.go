@@ -27,20 +27,26 @@ type inbox struct {
 // In run, replace the route with these lines, and add in.jobs.Drain(grace) as the last argument to
 // errors.Join:
 //
-//	in := newInbox(store, deliveries, ship)
-//	mux.Handle("POST /webhooks", verify(secret, receive(deliveries, in.accept)))
-//	go func() { ended <- in.jobs.Resume(ctx) }() // retries the jobs that failed or crashed
+//	in, err := newInbox(store, deliveries, ship)
+//	handler, err := receive(deliveries, in.accept)
+//	go func() { failed <- in.jobs.Resume(ctx) }() // retries the jobs that failed or crashed
 func newInbox(
 	store driver.Driver, deliveries *idem.Operation,
 	ship func(ctx context.Context, key, order string) error,
-) *inbox {
-	in := &inbox{deliveries: deliveries, ship: ship}
-	in.jobs = must(idem.New("inbox", store, idem.AtLeastOnce,
-		idem.WithRetention(31*24*time.Hour))) // longer than any outage, and than a dead letter waits
+) (in *inbox, err error) {
+	in = &inbox{deliveries: deliveries, ship: ship}
+	in.jobs, err = idem.New("inbox", store, idem.AtLeastOnce,
+		idem.WithRetention(31*24*time.Hour)) // longer than any outage, and than a dead letter waits
+	if err != nil {
+		return nil, err
+	}
 	key := idem.KeyOf(func(j job) string { return j.Key })
-	in.enqueue = must(idem.Later(in.jobs, "process", key, in.process,
-		idem.WithUniqueKeys(), idem.WithoutFingerprint())) // each delivery enqueues only one job
-	return in
+	in.enqueue, err = idem.Later(in.jobs, "process", key, in.process,
+		idem.WithUniqueKeys(), idem.WithoutFingerprint()) // each delivery enqueues only one job
+	if err != nil {
+		return nil, err
+	}
+	return in, nil
 }
 
 // accept stores a job in the delivery's transaction.

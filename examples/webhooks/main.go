@@ -74,16 +74,19 @@ func book(ctx context.Context, e event) error {
 	return err
 }
 
-func newDeliveries(store driver.Driver) *idem.Operation {
-	return must(idem.New("deliveries", store, idem.ExactlyOnce,
+func newDeliveries(store driver.Driver) (*idem.Operation, error) {
+	return idem.New("deliveries", store, idem.ExactlyOnce,
 		idem.WithRetention(31*24*time.Hour), // longer than the sender can redeliver
-		idem.WithWait(5*time.Second)))       // a simultaneous copy waits for the first
+		idem.WithWait(5*time.Second))        // a simultaneous copy waits for the first
 }
 
 // receive commits one call of handle for each event.
-func receive(deliveries *idem.Operation, handle func(context.Context, event) error) http.Handler {
-	protect := must(idemhttp.New(deliveries,
-		idemhttp.WithWebhook(idemhttp.KeyFromJSON("id")), idemhttp.WithMaxBody(maxBody)))
+func receive(deliveries *idem.Operation, handle func(context.Context, event) error) (http.Handler, error) {
+	protect, err := idemhttp.New(deliveries,
+		idemhttp.WithWebhook(idemhttp.KeyFromJSON("id")), idemhttp.WithMaxBody(maxBody))
+	if err != nil {
+		return nil, err
+	}
 
 	handler := idemhttp.HandlerFunc(func(w http.ResponseWriter, r *http.Request) error {
 		var e event
@@ -96,7 +99,7 @@ func receive(deliveries *idem.Operation, handle func(context.Context, event) err
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	})
-	return http.TimeoutHandler(protect(handler), timeout, "")
+	return http.TimeoutHandler(protect(handler), timeout, ""), nil
 }
 
 // verify accepts only requests that are signed with the secret.
@@ -131,45 +134,52 @@ func main() {
 }
 
 func run() error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 
 	secret := os.Getenv("WEBHOOK_SECRET")
 	if secret == "" {
 		return errors.New("set WEBHOOK_SECRET to the sender's signing secret")
 	}
-	db := must(sql.Open("pgx", os.Getenv("DATABASE_URL")))
+	db, err := sql.Open("pgx", os.Getenv("DATABASE_URL"))
+	if err != nil {
+		return err
+	}
 	defer db.Close()
 	db.SetMaxOpenConns(20)
 	db.SetMaxIdleConns(20)
-	must(db.ExecContext(ctx, schema))
-	store := must(idemsql.Open(ctx, db))
-	deliveries := newDeliveries(store)
-	err := deliveries.Verify(ctx)
+	if _, err := db.ExecContext(ctx, schema); err != nil {
+		return err
+	}
+	store, err := idemsql.Open(ctx, db)
+	if err != nil {
+		return err
+	}
+	deliveries, err := newDeliveries(store)
+	if err != nil {
+		return err
+	}
+	if err := deliveries.Verify(ctx); err != nil {
+		return err
+	}
+	handler, err := receive(deliveries, book)
 	if err != nil {
 		return err
 	}
 
 	mux := http.NewServeMux()
-	ended := make(chan error, 2)
-	mux.Handle("POST /webhooks", verify(secret, receive(deliveries, book)))
+	failed := make(chan error, 2)
+	mux.Handle("POST /webhooks", verify(secret, handler))
 
 	server := &http.Server{Addr: "localhost:8080", Handler: mux, ReadTimeout: 10 * time.Second}
-	go func() { ended <- server.ListenAndServe() }()
+	go func() { failed <- server.ListenAndServe() }()
 	select {
 	case <-ctx.Done():
-	case err = <-ended:
+	case err = <-failed:
 	}
 	stop()
 
-	grace, cancel := context.WithTimeout(context.Background(), 25*time.Second)
+	grace, cancel := context.WithTimeout(context.Background(), 45*time.Second)
 	defer cancel()
 	return errors.Join(err, server.Shutdown(grace), deliveries.Drain(grace))
-}
-
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
 }

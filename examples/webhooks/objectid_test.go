@@ -79,7 +79,7 @@ func TestRefundsThatArriveTogetherAreRecordedOnceAfterEveryFault(t *testing.T) {
 	})
 	allAmounts := idemtest.WithCheck(func(idemtest.End) error { return s.checkAmounts(t.Context(), "900 -700 700 -100") })
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
-		return idemtest.HTTP(receiveID(newDeliveries(p.Store()), fetch), notification())
+		return idemtest.HTTP(receiveID(must(newDeliveries(p.Store())), fetch), notification())
 	}, emptyStore, allAmounts, idemtest.WithLateRetry(365*24*time.Hour)) // a late refund fetches the earlier ones too
 }
 
