@@ -32,50 +32,53 @@ func (f *stripeFixture) panickingService() *service {
 	return s
 }
 
+func (f *stripeFixture) resumeWithPanicsAfter(pause time.Duration) {
+	f.t.Helper()
+	time.Sleep(pause)
+	testenv.Must(f.t, f.panickingService().shop.payments.ResumeOnce(f.t.Context()))
+}
+
 func (f *stripeFixture) wantPanicReported(err error) {
 	f.t.Helper()
 	testenv.WantMessage(f.t, err, "order "+orderID+": panic: "+clientBug)
 	testenv.WantMessage(f.t, err, "panics_test.go") // the stack
 }
 
-func TestPaymentJobSurvivesAPanicAndChargesOnce(t *testing.T) {
+func TestResumeSurvivesAPanicAndChargesOnce(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.clickWithFault(goodCard, arrivesLate)
-		f.wantPanicReported(f.panickingService().shop.finishPending(f.t.Context()))
+		f.resumeWithPanicsAfter(jobInterval)
 		f.want("pending", "900 on good")
 
-		f.runJobAfter(jobInterval)
+		f.runJobAfter(2 * jobInterval)
 		f.want("paid", "900 on good")
 	})
 }
 
-func TestPaymentJobSurvivesAPanicInTheReconciler(t *testing.T) {
+func TestResumeSurvivesAPanicInTheLookup(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.click(chargedThen500)
-		f.runJobAfter(rerunWindow + time.Minute)
-		time.Sleep(reconcileAfter + time.Minute)
-		if err := f.panickingService().shop.finishPending(f.t.Context()); err == nil {
-			f.t.Error("finishPending returned nil after its reconciler panicked")
-		}
+		f.resumeWithPanicsAfter(rerunWindow + time.Minute)
+		f.resumeWithPanicsAfter(lookupInterval)
 		f.want("pending", "900 on "+chargedThen500)
 
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on "+chargedThen500)
 	})
 }
 
-func TestRefundJobSurvivesAPanicAndRefundsOnce(t *testing.T) {
+func TestResumeSurvivesAPanicAndRefundsOnce(t *testing.T) {
 	t.Parallel()
 	withPaidOrder(t, func(f *stripeFixture) {
 		f.stripe.fault = arrivesLate
 		f.startRefund("", 400)
 		f.stripe.fault = noFault
-		f.wantPanicReported(f.panickingService().refunds.finishPending(f.t.Context()))
+		f.resumeWithPanicsAfter(jobInterval)
 		f.wantRefunds([]string{"pending"}, 400)
 
-		f.runRefundJobAfter(refundJobInterval)
+		f.runRefundJobAfter(2 * jobInterval)
 		f.wantRefunds([]string{"refunded"}, 400)
 	})
 }
@@ -115,11 +118,10 @@ func TestPanicDoesNotKeepTheJobFromOtherOrders(t *testing.T) {
 	withStripe(t, func(f *stripeFixture) {
 		const orders = 20 // more than the job works on at once
 		for i := range orders {
-			f.shop.db.MustExec("INSERT INTO orders (id, cents, status, card, frozen_at) VALUES (?, 900, 'pending', ?, ?)", i, goodCard, time.Now().Unix())
+			f.shop.db.MustExec("INSERT INTO orders (id, cents, status) VALUES (?, 900, 'paid')", i)
 		}
-		f.shop.provider = func(context.Context, string, string, int64) (string, error) { panic(clientBug) }
 
-		err := f.shop.finishPending(f.t.Context())
+		err := f.panickingService().receipts.sendDue(f.t.Context())
 		testenv.WantMessage(f.t, err, clientBug)
 		if got := strings.Count(err.Error(), clientBug); got != orders {
 			f.t.Errorf("the job reported %d orders, want %d", got, orders)

@@ -52,3 +52,10 @@ func (p *fakeProvider) charge(_ context.Context, key, card string, cents int64) 
 	}
 	return r.id, r.err
 }
+
+func (p *fakeProvider) find(_ context.Context, key string, _ int64) (string, bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r, found := p.replies[key]
+	return r.id, found, r.err
+}

@@ -33,7 +33,7 @@ type receipts struct {
 func newReceipts(s *shop, store driver.Driver, email emailFunc) (*receipts, error) {
 	// This isn't the shop's operation, whose rerun window would stop an email after a day of
 	// failures.
-	emails, err := idem.New("receipts", store, idem.AtLeastOnce, idem.WithRetention(retention))
+	emails, err := idem.New("receipts", store, idem.AtLeastOnce, idem.WithRetention(30*24*time.Hour))
 	return &receipts{shop: s, email: email, emails: emails}, err
 }
 

@@ -16,7 +16,7 @@ func TestReceiptIsSentOnceAfterTheJobFinishesThePayment(t *testing.T) {
 		f.sendReceipts(0)
 		f.runJobAfter(time.Minute)
 		f.sendReceipts(1)
-		time.Sleep(2 * retention)
+		time.Sleep(twoMonths)
 		f.sendReceipts(1)
 	})
 }

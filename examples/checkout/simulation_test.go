@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -20,7 +21,7 @@ const simulatedOrders = 60
 
 // The shop runs only during these shifts, because simulating a day of its polling would take too
 // long. They cover the rush of customers, the end of the challenges, the end of the rerun window,
-// the late events, and two tries at reconciling.
+// the late events, two more lookups, and whatever an operator then continues.
 var shifts = []struct{ start, length time.Duration }{
 	{0, 8 * time.Minute},
 	{30 * time.Minute, 2 * time.Minute},
@@ -28,6 +29,7 @@ var shifts = []struct{ start, length time.Duration }{
 	{24 * time.Hour, 2 * time.Minute},
 	{26 * time.Hour, 70 * time.Second},
 	{29 * time.Hour, 150 * time.Second},
+	{31 * time.Hour, 2 * time.Minute},
 }
 
 // The seed decides what each actor does, but the scheduler decides who wins a race, so a failure
@@ -70,7 +72,10 @@ func (s *simulation) run() {
 
 	for i, shift := range shifts {
 		s.sleepUntil(shift.start)
-		s.runShift(shift.length, i < len(shifts)-1)
+		if i == len(shifts)-1 {
+			s.playOperator()
+		}
+		s.runShift(shift.length, i < len(shifts)-2)
 	}
 	stop()
 	s.actors.Wait()
@@ -157,6 +162,26 @@ func (s *simulation) doubleClick(d *dice, click func(*process) bool) bool {
 		s.actors.Go(func() { click(p) })
 	}
 	return click(s.anyProcess(d))
+}
+
+// playOperator continues the calls that Resume gave up on, as it does after two crashes in a row.
+// "Not run" is safe for them, because their steps still search before they send.
+func (s *simulation) playOperator() {
+	ctx, payments := s.t.Context(), s.observer.shop.payments
+	for unknown, err := range payments.Unknown(ctx) {
+		testenv.Must(s.t, err)
+		name := "charge"
+		if strings.Contains(unknown.Key, "refund") {
+			name = "refund"
+		}
+		_, err = payments.ResultOf[string](ctx, name, unknown.Key)
+		if refusal, ok := errors.AsType[*idem.Error](err); !ok || !refusal.Final {
+			s.t.Errorf("%s returned %v after a shift without faults, want an outcome unless Resume gave up", unknown.Key, err)
+			continue
+		}
+		s.count("operator")
+		testenv.Must(s.t, testenv.ErrorOf(unknown.Resolve(ctx, idem.NotRun())))
+	}
 }
 
 // playStripe sends each event up to twice, with delays that reorder them, and has banks and

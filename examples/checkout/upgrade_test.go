@@ -15,7 +15,7 @@ import (
 func TestChargeRequestNeverChanges(t *testing.T) {
 	t.Parallel()
 	const (
-		key  = "e77b34d2-f053-8531-9824-8f9a2bb032b4"
+		key  = "9530b727-1ac4-8374-8a41-eb1211e69df5"
 		form = "allowed_payment_method_types%5B0%5D=card&amount=900&confirm=true&currency=usd&metadata%5Bidempotency_key%5D=" + key +
 			"&payment_method=good&use_stripe_sdk=true"
 	)
@@ -33,7 +33,7 @@ func TestChargeRequestNeverChanges(t *testing.T) {
 }
 
 // Before v87, stripe-go sent payment_method_types, so Stripe rejects such an order's retries.
-func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheReconciler(t *testing.T) {
+func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheLookup(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
@@ -46,7 +46,7 @@ func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheReconciler(t *testing
 		f.want("pending", "900 on charged-then-500")
 
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on charged-then-500")
 	})
 }
@@ -62,18 +62,18 @@ func TestWebhookFindsAnOrderFromBeforeTheUpgradeOnceItIsRetried(t *testing.T) {
 	})
 }
 
-func TestReconcilerFinishesAnOrderWhoseEventCameBeforeTheUpgrade(t *testing.T) {
+func TestLookupFinishesAnOrderWhoseEventCameBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
 		f.deliver(f.stripe.takeEvents()...)
 		f.runJobAfter(3 * 24 * time.Hour)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on charged-then-500")
 	})
 }
 
-func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidCanBeSettled(t *testing.T) {
+func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidIsSettledByTheLookup(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		old := f.shopWithoutOtherParts()
@@ -83,15 +83,14 @@ func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidCanBeSettled(t *testing.T) {
 		f.shop.db.MustExec("UPDATE orders SET status = 'paid', charge = 'pi_1', version = version + 1")
 
 		f.runJobAfter(3 * 24 * time.Hour)
-		f.settleFromMetadata()
+		f.runJobAfter(lookupInterval)
 		f.wantNothingUnknown()
 		f.click(goodCard)
 		f.want("paid", "900 on charged-then-500")
 	})
 }
 
-// See the same step.
-func TestOrderThatAWebhookDeclinedIsPaidOnceAfterItsPaymentIsCanceled(t *testing.T) {
+func TestOrderThatAWebhookDeclinedIsPaidOnceAfterTheLookupCancelsItsPayment(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, challengedCard)
@@ -99,7 +98,6 @@ func TestOrderThatAWebhookDeclinedIsPaidOnceAfterItsPaymentIsCanceled(t *testing
 		f.shop.db.MustExec("UPDATE orders SET status = 'declined', version = version + 1")
 
 		f.runJobAfter(3 * 24 * time.Hour)
-		testenv.Must(f.t, testenv.ErrorOf(newMockClient(f.stripe, 0).V1PaymentIntents.Cancel(f.t.Context(), "pi_1", nil)))
 		f.click(goodCard)
 		f.stripe.moveOn(challengedCard, "succeeded") // in a tab that still has the client secret
 		f.deliver(f.stripe.takeEvents()...)
@@ -107,8 +105,8 @@ func TestOrderThatAWebhookDeclinedIsPaidOnceAfterItsPaymentIsCanceled(t *testing
 	})
 }
 
-// See the same step. With its old version, the order's next click would reuse the key, and find the
-// refunded payment.
+// With its old version, the order's next click would reuse the key, and find the refunded
+// payment.
 func TestOrderThatAWebhookDeclinedIsChargedAgainAfterItsPaymentIsRefunded(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
@@ -121,7 +119,7 @@ func TestOrderThatAWebhookDeclinedIsChargedAgainAfterItsPaymentIsRefunded(t *tes
 		f.stripe.refunds = []*mockRefund{{ID: "re_1", Amount: 900, Payment: "pi_1", Status: "succeeded"}}
 		f.click(goodCard)
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		if order := f.order(); order.Status != "paid" || order.Charge != "pi_2" {
 			f.t.Errorf("the order is %+v, want it paid by a new charge", order)
 		}

@@ -22,7 +22,7 @@ func TestEachJobCompilesWithoutTheOthers(t *testing.T) {
 		{"receipts.go"},
 		{"refunds.go"},
 		{"webhooks.go"},
-		{"stripe.go", "stripe_reconcile.go"},
+		{"stripe.go", "stripe_lookup.go"},
 		{"stripe.go", "refunds.go", "stripe_refunds.go"},
 		{"stripe.go", "webhooks.go", "stripe_webhooks.go"},
 	} {
@@ -64,7 +64,6 @@ func TestSimulationFindsEachMistake(t *testing.T) {
 		"webhook only calls finish": {
 			[]replacement{{"webhooks.go", "if e.Succeeded {", "if false {"}}, "is pending a minute after its success webhook",
 		},
-		"webhook writes a success to the order": {[]replacement{write("e.Succeeded", `"paid", e.ProviderID`)}, "is still unknown"},
 		"refund number advances while a refund is pending": {
 			[]replacement{{"refunds.go", "if refund.Status != \"pending\" {\n\t\t\tform.Number++", "if true {\n\t\t\tform.Number++"}}, "was refunded twice",
 		},

@@ -23,6 +23,8 @@ const webhookSchema = `CREATE TABLE provider_requests (
 	cents        BIGINT NOT NULL
 )`
 
+const eventRetention = 30 * 24 * time.Hour // for as long as Stripe can resend an event
+
 var errConflict = errors.New("the provider's event contradicts the stored outcome")
 
 // providerEvent reports that a charge or a refund ended. Don't create one for a failure that the
@@ -37,13 +39,6 @@ type providerEvent struct {
 // key is the same for all events that report the same result, even if they have different IDs.
 func (e providerEvent) key() string {
 	return idem.JoinKey(e.ProviderID, strconv.FormatBool(e.Succeeded))
-}
-
-type providerRequest struct {
-	Purpose string `db:"purpose"` // charge or refund, which is also the key's scope
-	Key     string `db:"idem_key"`
-	OrderID string `db:"order_id"`
-	Cents   int64  `db:"cents"`
 }
 
 // finishRefundFunc finishes a refund if it's pending, and returns the provider's ID for it, or ""
@@ -66,7 +61,7 @@ type webhooks struct {
 // refunds.go.
 func newWebhooks(s *shop, store driver.Driver, finishRefund finishRefundFunc) (*webhooks, error) {
 	// The short lease makes a job that failed or crashed run again within seconds.
-	inbox, err := idem.New("payment-events", store, idem.AtLeastOnce, idem.WithRetention(retention), idem.WithLeaseTTL(10*time.Second))
+	inbox, err := idem.New("payment-events", store, idem.AtLeastOnce, idem.WithRetention(eventRetention), idem.WithLeaseTTL(10*time.Second))
 	if err != nil {
 		return nil, err
 	}
@@ -79,13 +74,12 @@ func newWebhooks(s *shop, store driver.Driver, finishRefund finishRefundFunc) (*
 }
 
 // remember saves a request before it's sent, because its event can arrive before its response.
-func (w *webhooks) remember(ctx context.Context, providerKey, purpose, orderID string, cents int64) error {
+func (w *webhooks) remember(ctx context.Context, providerKey string, request providerRequest) error {
 	if _, err := w.findRequest(ctx, providerKey); !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	attempt, _ := idem.FromContext(ctx)
 	_, err := w.shop.exec(ctx, "INSERT INTO provider_requests (provider_key, purpose, idem_key, order_id, cents) VALUES (?, ?, ?, ?, ?)",
-		providerKey, purpose, attempt.Key(), orderID, cents)
+		providerKey, request.Purpose, request.Key, request.OrderID, request.Cents)
 	return err
 }
 

@@ -8,37 +8,29 @@ import (
 	"time"
 
 	"github.com/stripe/stripe-go/v87"
-
-	"github.com/idem-go/idem"
 )
 
-// reconcile settles a payment that outlasted the rerun window, by searching for the metadata that
-// charge sent. It takes a payment without that metadata for one that was never made. Pass it to
-// newShop with idem.WithReconcile, along with idem.WithReconcileAfter(reconcileAfter).
-func (s stripeCharger) reconcile(ctx context.Context, _ string) (idem.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	attempt, _ := idem.FromContext(ctx)
-	cents, _ := ctx.Value(totalKey{}).(int64)
-
+// find is a findFunc, which searches for the metadata that charge sent. It declines a payment that
+// it can't find, instead of having it sent a day after the customer left.
+func (s stripeCharger) find(ctx context.Context, key string, cents int64) (string, bool, error) {
 	for {
-		outcome, err := s.findPayment(ctx, attempt.StepKey("charge"), cents)
+		id, err := s.findPayment(ctx, key, cents)
 		var refusal *stripe.Error
 		if !errors.As(err, &refusal) || refusal.HTTPStatusCode != http.StatusTooManyRequests {
-			return outcome, err
+			return id, err == nil, err
 		}
 
 		// A backlog exceeds Stripe's limit of 20 searches a second, and giving up would postpone
-		// this order by two hours.
+		// this order by an hour.
 		select {
 		case <-ctx.Done():
-			return idem.Outcome{}, err
+			return "", false, err
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-func (s stripeCharger) findPayment(ctx context.Context, key string, cents int64) (idem.Outcome, error) {
+func (s stripeCharger) findPayment(ctx context.Context, key string, cents int64) (string, error) {
 	params := &stripe.PaymentIntentSearchParams{}
 	params.Query = fmt.Sprintf("metadata['idempotency_key']:'%s'", key)
 
@@ -46,7 +38,7 @@ func (s stripeCharger) findPayment(ctx context.Context, key string, cents int64)
 	var conflict error
 	for intent, err := range s.client.V1PaymentIntents.Search(ctx, params).All(ctx) {
 		if err != nil {
-			return idem.Outcome{}, err
+			return "", err
 		}
 		if intent.Amount != cents {
 			conflict = fmt.Errorf("payment %s is for %d cents instead of %d; %w", intent.ID, intent.Amount, cents, errOtherAmount)
@@ -56,14 +48,14 @@ func (s stripeCharger) findPayment(ctx context.Context, key string, cents int64)
 		// it's canceled.
 		id, err := s.followUp(ctx, intent.ID)
 		if err == nil {
-			return idem.Succeeded(id), nil
+			return id, nil
 		}
 		if !errors.As(err, new(*DeclinedError)) {
-			return idem.Outcome{}, err
+			return "", err
 		}
 	}
 	if conflict != nil { // if your charge function changes the amount, that payment is this order's, so a decline isn't safe
-		return idem.Outcome{}, conflict
+		return "", conflict
 	}
-	return idem.Failed(&DeclinedError{Code: "not_charged"}), nil
+	return "", &DeclinedError{Code: "not_charged"}
 }

@@ -6,33 +6,33 @@ import (
 	"time"
 )
 
-func TestReconcilerSettlesAPaymentAfterTheWindow(t *testing.T) {
+func TestLookupSettlesAPaymentAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	for card, wantCharged := range map[string]string{chargedThen500: chargedThen500, notChargedThen500: goodCard} {
 		withStripe(t, func(f *stripeFixture) {
 			f.click(card)
 			f.runJobAfter(rerunWindow + time.Minute)
-			f.runJobAfter(reconcileAfter + time.Minute)
+			f.runJobAfter(lookupInterval)
 			f.wantNothingUnknown()
 
 			f.click(goodCard)
-			f.stripe.moveOn(notChargedThen500, "succeeded") // has no effect if the reconciler canceled it
+			f.stripe.moveOn(notChargedThen500, "succeeded") // has no effect if the lookup canceled it
 			f.want("paid", "900 on "+wantCharged)
 		})
 	}
 }
 
-func TestReconcilerDeclinesAPaymentThatNeverArrived(t *testing.T) {
+func TestLookupDeclinesAPaymentThatNeverArrived(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.clickWithFault(goodCard, arrivesLate)
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("declined")
 	})
 }
 
-func TestReconcilerWaitsForTheSearchToCatchUp(t *testing.T) {
+func TestLookupWaitsForTheSearchToCatchUp(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.clickWithFault(goodCard, arrivesLate)
@@ -45,56 +45,56 @@ func TestReconcilerWaitsForTheSearchToCatchUp(t *testing.T) {
 	})
 }
 
-func TestReconcilerLeavesAPaymentPendingUntilItCanTell(t *testing.T) {
+func TestLookupLeavesAPaymentPendingUntilItCanTell(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.click(processingCard)
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("pending")
 
 		f.stripe.moveOn(processingCard, "succeeded")
 		f.stripe.refusal = invalidRequest(http.StatusTooManyRequests, "rate_limit")
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("pending", "900 on processing")
 
 		f.stripe.refusal = nil
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on processing")
 	})
 }
 
-func TestReconcilerWaitsOutARateLimit(t *testing.T) {
+func TestLookupWaitsOutARateLimit(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.click(chargedThen500)
 		f.runJobAfter(rerunWindow + time.Minute)
 		f.stripe.refusal = invalidRequest(http.StatusTooManyRequests, "rate_limit")
-		time.AfterFunc(reconcileAfter+time.Minute+5*time.Second, func() { f.stripe.update(func() { f.stripe.refusal = nil }) })
-		f.runJobAfter(reconcileAfter + time.Minute)
+		time.AfterFunc(lookupInterval+5*time.Second, func() { f.stripe.update(func() { f.stripe.refusal = nil }) })
+		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on "+chargedThen500)
 	})
 }
 
-func TestReconcilerLeavesAnotherAmountToAPerson(t *testing.T) {
+func TestLookupLeavesAnotherAmountToAPerson(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		f.click(chargedThen500)
 		f.stripe.intents[0].Amount = 50
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.runJobAfter(reconcileAfter + time.Minute)
+		f.runJobAfter(lookupInterval)
 		f.want("pending", "50 on "+chargedThen500)
 	})
 	withPaidOrder(t, func(f *stripeFixture) {
 		f.startRefund(refundedThen500, 400)
 		f.stripe.refunds[0].Amount = 100
 		f.runRefundJobAfter(rerunWindow + time.Minute)
-		f.runRefundJobAfter(reconcileAfter + time.Minute)
+		f.runRefundJobAfter(lookupInterval)
 		f.wantRefunds([]string{"pending"}, 100)
 	})
 }
 
-func TestReconcilerSettlesARefundAfterTheWindow(t *testing.T) {
+func TestLookupSettlesARefundAfterTheWindow(t *testing.T) {
 	t.Parallel()
 	for kind, c := range map[string]struct {
 		status  string
@@ -113,7 +113,7 @@ func TestReconcilerSettlesARefundAfterTheWindow(t *testing.T) {
 				&mockRefund{ID: "re_b", Amount: 2, Payment: "pi_1", Status: "succeeded"})
 
 			f.runRefundJobAfter(rerunWindow + time.Minute)
-			f.runRefundJobAfter(reconcileAfter + time.Minute)
+			f.runRefundJobAfter(lookupInterval)
 			f.wantRefunds([]string{"refunded", c.status}, c.amounts...)
 		})
 	}
