@@ -12,22 +12,20 @@
 //   - IDEM_TABLE is the name of idem's table.
 //   - ACCOUNTS_TABLE is the name of a table whose only key is the string "id".
 //   - PROVIDER_URL is a service that accepts POST /charges and POST /receipts, and deduplicates them by
-//     Idempotency-Key for at least 24 hours.
+//     Idempotency-Key for at least 24 hours. GET /charges?key=KEY searches for a charge.
 //
 // Give each function's role access to idem's table, and dynamodb:UpdateItem on the accounts table.
 // Verify doesn't check the accounts table, so a mistake there shows up only after the first charge.
 //
-// The example relies on its caller to retry a top-up that stopped after the charge, so if your
-// callers might give up, make the function resumable. Each trigger has its own keys, so retry an
-// order the same way you first sent it.
+// The schedule finishes a top-up whose caller gave up, so deploy it with any other trigger. Order IDs
+// must be unique across customers, except over HTTP, where each AWS account has its own.
 //
 // Its DynamoDB driver is a preview that was tested against an emulator and not yet against AWS.
 //
 // The example hasn't run on AWS either. Its tests use an emulator of DynamoDB and SQS, and a mock
 // of Lambda's Runtime API that freezes the process between invocations and kills it at the
-// deadline. A top-up sends 21 requests to DynamoDB, 14 of them for its steps, and two to the
-// provider. The tests kill or freeze an instance during each request, and check that no charge,
-// credit, or receipt is duplicated or lost. To run all of them from the repository's root:
+// deadline. The tests kill or freeze an instance during each of a top-up's requests, and check that
+// no charge, credit, or receipt is duplicated or lost. To run all of them from the repository's root:
 //
 //	IDEM_TEST_ALL=1 scripts/services run dynamodb -- go test -parallel=6 ./examples/lambda
 package main

@@ -4,7 +4,9 @@ package main
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -49,6 +51,9 @@ func (p *forgetfulProvider) install(t *testing.T) {
 }
 
 func (p *forgetfulProvider) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method == http.MethodGet {
+		return p.search(r.URL.Query().Get("key")), nil
+	}
 	defer r.Body.Close()
 	var o order
 	if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
@@ -75,6 +80,16 @@ func (p *forgetfulProvider) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	return response, nil
+}
+
+func (p *forgetfulProvider) search(key string) *http.Response {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	body := `{"status": "not_found"}`
+	if _, charged := p.firstUse[key]; charged {
+		body = `{"status": "succeeded"}`
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}
 }
 
 func (p *forgetfulProvider) apply(r *http.Request, account string) (fault chargeFault) {
