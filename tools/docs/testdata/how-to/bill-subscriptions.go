@@ -2,11 +2,13 @@ package guide
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/transports/idemqueue"
 	"github.com/idem-go/idem/transports/idemriver"
 )
@@ -14,6 +16,7 @@ import (
 type Renewal struct{ Month, Customer string }
 
 var (
+	db          *sql.DB
 	ctx         context.Context
 	store       driver.Driver
 	ErrDeclined error

@@ -2,12 +2,14 @@ package guide
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"log"
 	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
 type Payout struct {
@@ -16,6 +18,7 @@ type Payout struct {
 }
 
 var (
+	db          *sql.DB
 	ctx         context.Context
 	store       driver.Driver
 	ledger      *idem.Operation
