@@ -44,8 +44,7 @@ func (pendingReason) Unwrap() error { return ErrInProgress }
 
 const maxKeyBytesInError = 64
 
-// Error explains why a call has no result. Users read about its fields under idem.Error, so keep that
-// comment current.
+// Error explains why a call has no result. Users read about its fields under idem.Error.
 type Error struct {
 	Reason     error         // why there is no result: ErrInProgress, ErrStore, …
 	Operation  Alias         // empty if no operation was found
@@ -140,7 +139,7 @@ func (e *Error) Retryable() bool {
 }
 
 // ReplayedError is the stored failure of an earlier run. Users read about its fields under
-// idem.ReplayedError, so keep that comment current.
+// idem.ReplayedError.
 type ReplayedError struct {
 	Name    string    // the name given to Replayable or ReplayableSentinel, otherwise the Go type, such as "*fs.PathError"; may be empty
 	Message string    // the original error's message, or empty if it wasn't stored (see WithoutErrorText)

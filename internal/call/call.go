@@ -54,17 +54,17 @@ func callOfRun(run *engine.Run) *Call { return run.Origin.(*Call) } //nolint:for
 
 // Protect is the path that Execute, Do, and wrapped functions share. It validates the call, finds
 // its record, and hands it to the engine.
-func Protect(ctx context.Context, key string, w anyTask, opts []api.ExecuteOption) (info core.Info, err error) {
-	c := w.baseCall()
+func Protect(ctx context.Context, key string, task anyTask, opts []api.ExecuteOption) (info core.Info, err error) {
+	c := task.baseCall()
 	// The key can outlive this call, and frameworks such as Fiber reuse the memory behind their
 	// strings.
 	c.Key = strings.Clone(key)
-	r, err := c.prepare(ctx, w, opts)
+	r, err := c.prepare(ctx, task, opts)
 	if err != nil {
 		return c.Info(), err
 	}
-	engineCall, hasOuterScope, err := c.newEngineCall(ctx, &r)
-	if err == nil {
+	engineCall, hasOuterScope, locateErr := c.newEngineCall(ctx, &r)
+	if locateErr == nil {
 		if err := c.Op.Engine.CheckNesting(ctx, engineCall.Key); err != nil {
 			return c.Info(), c.NewError(api.ErrConfig, err)
 		}
@@ -81,41 +81,52 @@ func Protect(ctx context.Context, key string, w anyTask, opts []api.ExecuteOptio
 	}
 	// The observer must see a failed lookup of a former key, or it would miss an outage of the
 	// store.
-	if err != nil {
-		return info, err
+	if locateErr != nil {
+		return info, locateErr
 	}
 
 	c.EngineCall = engineCall
-	// Ask for the owner only after Begin, because it may name a span that Begin started.
+	c.completeEngineCall(ctx, task, hasOuterScope)
+	info, a, err := c.recallOrAskEngine(ctx, task)
+	if err != nil && !a.Recorded {
+		err = revealCauseToOuterRun(ctx, err)
+		c.noteUnstoredFailure(ctx, info, &a, err)
+	}
+	return info, err
+}
+
+// completeEngineCall adds the owner and the callbacks. It comes after the observer's Begin, because the
+// owner may name a span that Begin started.
+func (c *Call) completeEngineCall(ctx context.Context, task anyTask, hasOuterScope bool) {
 	c.EngineCall.Owner = owner.Call(c.Config.DescribeOwner(ctx), hasOuterScope)
-	if c.Wrapped != nil && c.Wrapped.ResumedKey != nil && resume.Crashed(c.Wrapped.ResumedKey) {
+	if c.isResumed() && resume.Crashed(c.Wrapped.ResumedKey) {
 		c.EngineCall.Owner = owner.AfterCrash(c.EngineCall.Owner)
 	}
 	if c.isUntilDone() {
 		c.EngineCall.Notes = &c.Wrapped.notes
 	}
 	c.EngineCall.Settings = &c.Config.Settings
-	c.EngineCall.Task = w
-	c.EngineCall.Reporter = w
+	c.EngineCall.Task = task
+	c.EngineCall.Reporter = task
 	c.EngineCall.Origin = c
-	info, a, err := c.recallOrAskEngine(ctx, w)
-	if err != nil && !a.Recorded {
-		err = revealCauseToOuterRun(ctx, err)
-		c.recordFailureInOuterRun(ctx, err)
-		c.reportFailedRetry(ctx, info, &a, err)
-	}
-	if err != nil && !a.Recorded && (a.Ran || a.Record.Decision == driver.DecisionUncertain) {
+}
+
+// noteUnstoredFailure tells the enclosing run, the observer, and a later Resolve what they need to know
+// about a call that ended without an outcome.
+func (c *Call) noteUnstoredFailure(ctx context.Context, info core.Info, a *engine.Answer, err error) {
+	c.recordFailureInOuterRun(ctx, err)
+	c.reportFailedRetry(ctx, info, a, err)
+	if a.Ran || a.Record.Decision == driver.DecisionUncertain {
 		// The store doesn't know the result type of a run without an outcome. Remember it here, so
 		// that Resolve can reject a value that duplicates couldn't read.
 		c.Op.Functions.RecentRuns.AddResultType(c.EngineCall.Key, a.Record.Fence, c.storedResultType)
 	}
-	return info, err
 }
 
 // newEngineCall tells the engine which record to use, and for a resumable function, which input to
 // store in it.
 func (c *Call) newEngineCall(ctx context.Context, r *Request) (engineCall engine.Call, hasOuterScope bool, err error) {
-	if c.Wrapped != nil && c.Wrapped.ResumedKey != nil {
+	if c.isResumed() {
 		return engineCallForResume(c.Wrapped.ResumedKey), false, nil
 	}
 
@@ -178,7 +189,7 @@ func (c *Call) locateRecord(ctx context.Context, r *Request) (former.Location, e
 
 // askEngine runs the call and converts the engine's answer into what the caller sees. The engine
 // deals only in bytes, so this is where a duplicate's stored outcome gets decoded.
-func (c *Call) askEngine(ctx context.Context, e *engine.Engine, w anyTask, engineCall *engine.Call) (core.Info, engine.Answer, error) {
+func (c *Call) askEngine(ctx context.Context, e *engine.Engine, task anyTask, engineCall *engine.Call) (core.Info, engine.Answer, error) {
 	a, err := e.Execute(ctx, engineCall)
 	if err == nil && !a.Ran && former.NeedsExamining(&a.Record, engineCall.Fingerprint) {
 		request := former.NewRequest(&c.Reporter, engineCall.Key)
@@ -205,13 +216,13 @@ func (c *Call) askEngine(ctx context.Context, e *engine.Engine, w anyTask, engin
 		info.NoEffect = a.NoEffect
 		if a.Declined {
 			// The result describes a success that the store rolled back at the commit.
-			w.resetResult()
+			task.resetResult()
 		}
 		return info, a, err
 	}
 
 	// The function may have set a result in a transaction that was then rolled back.
-	w.resetResult()
+	task.resetResult()
 	if err != nil {
 		return info, a, err
 	}
@@ -221,5 +232,5 @@ func (c *Call) askEngine(ctx context.Context, e *engine.Engine, w anyTask, engin
 	}
 	record := c.withInconclusiveResponse(ctx, engineCall, a.Record)
 	info.Replayed = record.Decision == driver.DecisionCompleted
-	return info, a, c.coder().ResultFromRecord(ctx, w.resultPtr(), engineCall.Key, &record)
+	return info, a, c.coder().ResultFromRecord(ctx, task.resultPtr(), engineCall.Key, &record)
 }

@@ -60,7 +60,7 @@ func (c *Call) recallFromOuterRun(ctx context.Context, key driver.Key) (kept nes
 
 // recallOrAskEngine passes a call to the engine, unless only the enclosing key still knows that
 // it succeeded.
-func (c *Call) recallOrAskEngine(ctx context.Context, w anyTask) (core.Info, engine.Answer, error) {
+func (c *Call) recallOrAskEngine(ctx context.Context, task anyTask) (core.Info, engine.Answer, error) {
 	key := c.EngineCall.Key
 	kept, found, err := c.recallFromOuterRun(ctx, key)
 	if found {
@@ -70,10 +70,10 @@ func (c *Call) recallOrAskEngine(ctx context.Context, w anyTask) (core.Info, eng
 	case err != nil:
 		return c.Info(), engine.Answer{}, err
 	case found:
-		return c.replayCopy(ctx, w, &kept)
+		return c.replayCopy(ctx, task, &kept)
 	}
 
-	info, a, err := c.askEngine(ctx, c.Op.Engine, w, &c.EngineCall)
+	info, a, err := c.askEngine(ctx, c.Op.Engine, task, &c.EngineCall)
 	if info.Replayed {
 		c.renewForOuterRun(ctx, key, &a.Record)
 	}
@@ -118,14 +118,14 @@ func (c *Call) lacksOwnOutcome(ctx context.Context) (bool, error) {
 	return res.Record.State != driver.StateCompleted || res.Record.LifeLeft < driver.FenceMemory, nil
 }
 
-func (c *Call) replayCopy(ctx context.Context, w anyTask, kept *nested.Copy) (core.Info, engine.Answer, error) {
+func (c *Call) replayCopy(ctx context.Context, task anyTask, kept *nested.Copy) (core.Info, engine.Answer, error) {
 	info := c.Info()
 	if same, err := former.MatchesFingerprint(ctx, &c.Reporter, kept.Fingerprint, c.EngineCall.Fingerprint, &c.formerFingerprints); !same {
 		return info, engine.Answer{}, former.FailedComparisonError(&c.Reporter, err)
 	}
 	info.Recorded, info.Replayed, info.CompletedAt = true, true, kept.CompletedAt
 	record := driver.ClaimResult{Decision: driver.DecisionCompleted, Outcome: kept.Outcome, CompletedAt: kept.CompletedAt, Format: engine.RecordFormat}
-	return info, engine.Answer{Record: record, Recorded: true}, c.coder().ResultFromRecord(ctx, w.resultPtr(), c.EngineCall.Key, &record)
+	return info, engine.Answer{Record: record, Recorded: true}, c.coder().ResultFromRecord(ctx, task.resultPtr(), c.EngineCall.Key, &record)
 }
 
 // ForgetInOuterRuns lets a function that undid a nested call, and forgot its key, make it again in any

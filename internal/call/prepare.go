@@ -15,7 +15,7 @@ import (
 
 // prepare applies the options and rejects an invalid call before its key is claimed, so that a
 // mistake such as an unstorable result type surfaces before the function has any effect.
-func (c *Call) prepare(ctx context.Context, w anyTask, opts []api.ExecuteOption) (r Request, err error) {
+func (c *Call) prepare(ctx context.Context, task anyTask, opts []api.ExecuteOption) (r Request, err error) {
 	if err := c.findOperation(ctx, opts); err != nil {
 		return r, err
 	}
@@ -28,18 +28,17 @@ func (c *Call) prepare(ctx context.Context, w anyTask, opts []api.ExecuteOption)
 	if r.LacksOuterScope {
 		return r, c.NewError(api.ErrConfig, errNoOuterScope)
 	}
-	if !w.hasFunc() {
+	if !task.hasFunc() {
 		return r, c.NewError(api.ErrConfig, errors.New("the function to run must not be nil"))
 	}
 	// A resumed call already has its record, so it's too late to object to its key or fingerprint.
-	isResumed := c.Wrapped != nil && c.Wrapped.ResumedKey != nil
-	if err := CheckKey(c.Key); err != nil && !isResumed {
+	if err := CheckKey(c.Key); err != nil && !c.isResumed() {
 		return r, c.NewError(api.ErrInvalidKey, err)
 	}
-	if c.storedResultType, err = c.Op.ResultType(w.resultType(), c.Config); err != nil {
+	if c.storedResultType, err = c.Op.ResultType(task.resultType(), c.Config); err != nil {
 		return r, c.NewError(api.ErrConfig, err)
 	}
-	if err := CheckFingerprintSeesAll(c.Op, r.UnseenParts); err != nil && !isResumed {
+	if err := CheckFingerprintSeesAll(c.Op, r.UnseenParts); err != nil && !c.isResumed() {
 		return r, c.NewError(api.ErrConfig, err)
 	}
 

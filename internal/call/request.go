@@ -34,14 +34,14 @@ type Request struct {
 
 // ApplyOptions combines a call's options with the operation's defaults. Concurrent calls share
 // those defaults, so it copies them, but only once an option changes a setting.
-func ApplyOptions(ctx context.Context, op *core.Operation, opts []api.ExecuteOption) (s *core.Config, r Request, err error) {
-	s = &op.Defaults
+func ApplyOptions(ctx context.Context, op *core.Operation, opts []api.ExecuteOption) (cfg *core.Config, r Request, err error) {
+	cfg = &op.Defaults
 	change := func(option core.SettingOption) error {
-		if s == &op.Defaults {
+		if cfg == &op.Defaults {
 			changed := op.Defaults
-			s = &changed
+			cfg = &changed
 		}
-		return option.Apply(s, op)
+		return option.Apply(cfg, op)
 	}
 	for _, o := range opts {
 		switch o := o.(type) {
@@ -55,19 +55,19 @@ func ApplyOptions(ctx context.Context, op *core.Operation, opts []api.ExecuteOpt
 			err = r.ApplyOption(o, op)
 		}
 		if err != nil {
-			return s, r, err
+			return cfg, r, err
 		}
 	}
 	if r.ExpectedFence != 0 {
-		return s, r, errors.New("IfUnchanged applies only to Resolve, Correct, and Forget")
+		return cfg, r, errors.New("IfUnchanged applies only to Resolve, Correct, and Forget")
 	}
 	if r.Step != nil {
-		return s, r, core.ErrAtStepMisused
+		return cfg, r, core.ErrAtStepMisused
 	}
-	if s == &op.Defaults {
-		return s, r, nil
+	if cfg == &op.Defaults {
+		return cfg, r, nil
 	}
-	return s, r, op.CheckSettings(s)
+	return cfg, r, op.CheckSettings(cfg)
 }
 
 // ApplyOption records an option that identifies the request, such as a scope or fingerprint, and

@@ -31,6 +31,9 @@ type Wrapped struct {
 	notes engine.Notes // used only with UntilDone
 }
 
+// isResumed reports whether Resume makes the call, for a key that already has a record.
+func (c *Call) isResumed() bool { return c.Wrapped != nil && c.Wrapped.ResumedKey != nil }
+
 // encodeInput encodes a resumable call's or job's input, along with any context values that
 // WithResumeValues saves. If the input can't be stored, it returns nil and keeps the reason in
 // Wrapped.InputErr, because a resumable call that already began must still be able to finish.

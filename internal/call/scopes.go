@@ -106,7 +106,7 @@ func (c *Call) noteInheritedScopes(ctx context.Context, inherited former.ScopeRa
 // order 1 shares the same record.
 func (c *Call) checkKeySharedByPrincipals(ctx context.Context) error {
 	// A resumed call already has its record, so it's too late to object to its key.
-	if c.Wrapped != nil && c.Wrapped.ResumedKey != nil {
+	if c.isResumed() {
 		return nil
 	}
 	hidden := scopesHiddenByRouter(ctx)

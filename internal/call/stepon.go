@@ -52,7 +52,10 @@ func runStoredTxStep[T any](ctx context.Context, op *core.Operation, step stepPa
 	// long as the call can run, and erases it with the other steps.
 	if op.Engine.CanKeepCommitFor(step.run) {
 		opts = append(opts, core.WithRetention(engine.Sum(engine.StepLife, step.run.Settings.MaxLease)),
-			core.Setting(func(s *core.Config, _ *core.Operation) error { s.CommitOf, s.Tombstone = claim.Step, 0; return nil }))
+			core.Setting(func(cfg *core.Config, _ *core.Operation) error {
+				cfg.CommitOf, cfg.Tombstone = claim.Step, 0
+				return nil
+			}))
 	}
 	value, err = callInStep(ctx, key, fn, opts...)
 	if err != nil && !isOutcomeUnknown(err) {
@@ -103,9 +106,9 @@ func callInStep[T any](ctx context.Context, key string, fn func(context.Context)
 // commitOptions returns the options for a step's call of op. The commit record never holds a
 // failure, whatever op's policy is, because the function may retry a failed step.
 func commitOptions(op *core.Operation, retention time.Duration) []api.ExecuteOption {
-	commitsStep := core.Setting(func(s *core.Config, _ *core.Operation) error {
-		s.CommitsStep = true
-		s.Policy, s.HasFailurePolicy = engine.PolicyRelease, true
+	commitsStep := core.Setting(func(cfg *core.Config, _ *core.Operation) error {
+		cfg.CommitsStep = true
+		cfg.Policy, cfg.HasFailurePolicy = engine.PolicyRelease, true
 		return nil
 	})
 	return []api.ExecuteOption{core.On(op), core.WithRetention(retention), commitsStep}

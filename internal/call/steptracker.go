@@ -21,7 +21,7 @@ type stepTracker struct {
 
 	// lastLegacyStepAt is when the most recently ended step was stored, if an earlier release of
 	// idem stored it. Otherwise it is nil. It's a pointer to save space, because every call has a
-	// Tracker.
+	// stepTracker.
 	lastLegacyStepAt *time.Time
 
 	firstStepByPurpose map[string]stepPath // the first step that passed each purpose to DownstreamKey

@@ -24,7 +24,7 @@ type Task[T any] struct {
 	ResultlessFn func(context.Context) error // the function that was passed to Do, which fn calls
 }
 
-// anyTask lets code that isn't generic work with a task[T].
+// anyTask lets code that isn't generic work with a [Task].
 type anyTask interface {
 	engine.Task
 	engine.Reporter

@@ -147,8 +147,8 @@ func (c Coder) decodeIntoResult(into any, f func(v any) error) error {
 
 // codecForResult finds the codec for a stored result. Decoding a result of another type could
 // yield a plausible but wrong value, so that's an error.
-func codecForResult(s *core.Config, o *envelope.Outcome, t *outcome.Type) (codec.Codec, error) {
-	c, ok := s.Codecs.Named(o.Codec)
+func codecForResult(cfg *core.Config, o *envelope.Outcome, t *outcome.Type) (codec.Codec, error) {
+	c, ok := cfg.Codecs.Named(o.Codec)
 	switch {
 	case !t.Matches(o.Name):
 		return nil, fmt.Errorf("the stored result has type %s, but the call returns %s; either two functions use this key, or a "+

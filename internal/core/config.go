@@ -99,9 +99,9 @@ var defaultOwner = func() string {
 }()
 
 // DescribeOwner returns the text that tells an operator who holds the key.
-func (s *Config) DescribeOwner(ctx context.Context) string {
-	if s.OwnerFunc == nil {
+func (cfg *Config) DescribeOwner(ctx context.Context) string {
+	if cfg.OwnerFunc == nil {
 		return defaultOwner
 	}
-	return strings.Clone(s.OwnerFunc(ctx))
+	return strings.Clone(cfg.OwnerFunc(ctx))
 }

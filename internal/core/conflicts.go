@@ -24,24 +24,24 @@ func (op *Operation) checkDefaults() error {
 
 // CheckSettings rejects options that are valid alone but not together. It runs after all of them
 // are applied, so their order doesn't matter.
-func (op *Operation) CheckSettings(s *Config) error {
-	if s.LeaseTTL > s.MaxLease {
+func (op *Operation) CheckSettings(cfg *Config) error {
+	if cfg.LeaseTTL > cfg.MaxLease {
 		return fmt.Errorf("WithLeaseTTL (%v) exceeds WithMaxLease (%v); lower WithLeaseTTL or raise WithMaxLease (they default to %v and %v)",
-			s.LeaseTTL, s.MaxLease, DefaultLeaseTTL, DefaultMaxLease)
+			cfg.LeaseTTL, cfg.MaxLease, DefaultLeaseTTL, DefaultMaxLease)
 	}
-	if err := op.checkOwnTransaction(s); err != nil {
+	if err := op.checkOwnTransaction(cfg); err != nil {
 		return err
 	}
-	if err := op.checkShedding(s); err != nil {
+	if err := op.checkShedding(cfg); err != nil {
 		return err
 	}
-	if err := s.checkRerunWindow(); err != nil {
+	if err := cfg.checkRerunWindow(); err != nil {
 		return err
 	}
-	if err := op.checkFailurePolicyIsChosen(s); err != nil {
+	if err := op.checkFailurePolicyIsChosen(cfg); err != nil {
 		return err
 	}
-	if s.Reconcile && !s.HasReconcileAfter {
+	if cfg.Reconcile && !cfg.HasReconcileAfter {
 		return errors.New("WithReconcile requires WithReconcileAfter, " +
 			"so that the reconciler doesn't miss a request still in flight; " +
 			"set it to the longest time a request can take to arrive, or 0 if none can be in flight")
@@ -49,18 +49,18 @@ func (op *Operation) CheckSettings(s *Config) error {
 	return nil
 }
 
-func (op *Operation) checkOwnTransaction(s *Config) error {
+func (op *Operation) checkOwnTransaction(cfg *Config) error {
 	var conflict string
 	switch {
-	case !s.OwnTransaction:
+	case !cfg.OwnTransaction:
 		return nil
-	case s.FailOpen:
+	case cfg.FailOpen:
 		conflict = "WithFailOpen, because an unprotected run could commit a second time"
-	case s.Policy == engine.PolicyHold:
+	case cfg.Policy == engine.PolicyHold:
 		conflict = "PolicyHold, because the commit already shows whether the function took effect"
-	case s.Reconcile:
+	case cfg.Reconcile:
 		conflict = "WithReconcile, because the commit already shows whether the function took effect"
-	case s.FailureRetention > 0:
+	case cfg.FailureRetention > 0:
 		conflict = "WithFailureRetention, because a key that committed and then failed would expire early"
 	default:
 		return nil
@@ -69,25 +69,25 @@ func (op *Operation) checkOwnTransaction(s *Config) error {
 		"a retry can repeat a transaction that committed")
 }
 
-func (s *Config) checkRerunWindow() error {
-	kept := engine.Sum(s.Retention, s.Tombstone)
+func (cfg *Config) checkRerunWindow() error {
+	kept := engine.Sum(cfg.Retention, cfg.Tombstone)
 	switch {
-	case s.RerunWindow == 0, s.ImpliedWindow:
+	case cfg.RerunWindow == 0, cfg.ImpliedWindow:
 		return nil
-	case s.FailOpen:
+	case cfg.FailOpen:
 		return errors.New("WithRerunWindow cannot be combined with WithFailOpen, because an unprotected run ignores the window")
-	case s.OwnTransaction:
+	case cfg.OwnTransaction:
 		return errors.New("WithRerunWindow cannot be combined with WithOwnTransaction; move the charge and the window to a nested call " +
 			"on another operation, which lets earlier requests charge again (see " +
 			"https://github.com/idem-go/idem/blob/main/docs/how-to/use-transactions.md#rules-for-enlist)")
-	case s.Policy == engine.PolicyHold:
+	case cfg.Policy == engine.PolicyHold:
 		return errors.New("WithRerunWindow cannot be combined with PolicyHold, which already prevents reruns")
 	// Require the record to last well beyond the window, because idem can stop a late retry only
 	// while the record exists. A record that expired soon after the window would stop only the
 	// retries that the provider still recognizes, and later retries would pay again.
-	case s.RerunWindow > kept/2:
+	case cfg.RerunWindow > kept/2:
 		return fmt.Errorf("WithRerunWindow (%v) exceeds half the time for which a key is kept (%v); "+
-			"raise WithRetention to cover your latest retry", s.RerunWindow, kept)
+			"raise WithRetention to cover your latest retry", cfg.RerunWindow, kept)
 	}
 	return nil
 }
@@ -101,16 +101,16 @@ func (op *Operation) SupportsRerunWindow() bool {
 // checkFailurePolicyIsChosen rejects Replayable and WithFailureRetention under ExactlyOnce unless
 // the program also chose a policy. Both options suggest that it expects its declines to be final,
 // which they aren't by default.
-func (op *Operation) checkFailurePolicyIsChosen(s *Config) error {
+func (op *Operation) checkFailurePolicyIsChosen(cfg *Config) error {
 	const advice = ": ExactlyOnce stores no failures by default; if a refusal must be final, add WithFailurePolicy(PolicyCache), " +
 		"and otherwise WithFailurePolicy(PolicyRelease) (see " +
 		"https://github.com/idem-go/idem/blob/main/docs/how-to/declare-failures.md#failures-under-exactlyonce)"
 	switch {
-	case op.Guarantee != driver.ExactlyOnce || s.HasFailurePolicy:
+	case op.Guarantee != driver.ExactlyOnce || cfg.HasFailurePolicy:
 		return nil
 	case len(op.Format.Errors) > 0:
 		return errors.New("Replayable" + advice)
-	case s.FailureRetention > 0:
+	case cfg.FailureRetention > 0:
 		return errors.New("WithFailureRetention" + advice)
 	}
 	return nil

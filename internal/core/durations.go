@@ -24,9 +24,9 @@ func CheckDuration(option string, d time.Duration) error {
 
 // CheckUnits finds the retentions that seem to lack their unit although [CheckDuration] accepted
 // them, because they're a whole number of milliseconds.
-func (s *Config) CheckUnits() error {
-	return cmp.Or(CheckUnit("WithRetention", s.Retention), CheckUnit("WithFailureRetention", s.FailureRetention),
-		CheckUnit("WithTombstone", s.Tombstone))
+func (cfg *Config) CheckUnits() error {
+	return cmp.Or(CheckUnit("WithRetention", cfg.Retention), CheckUnit("WithFailureRetention", cfg.FailureRetention),
+		CheckUnit("WithTombstone", cfg.Tombstone))
 }
 
 // CheckUnit returns an error if d seems to be a number of seconds or milliseconds that lacks its unit.

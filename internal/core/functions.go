@@ -20,6 +20,10 @@ type Functions struct {
 	byScope map[string]Function // by the stored form of the first scope
 
 	RecentRuns resolve.RecentRuns
+
+	// WarnedOfFirstFormat has the name of each wrapped function, and whether package former warned that it
+	// used a record in the first format.
+	WarnedOfFirstFormat sync.Map
 }
 
 // Function describes the wrapped function or the handler that the keys of a scope belong to.
@@ -82,10 +86,10 @@ func (x *Functions) Names() (isJobByName map[string]bool) {
 	return isJobByName
 }
 
-// WithRetentionOfRenamed lengthens the periods in s to those of every function that has former
+// WithRetentionOfRenamed lengthens the periods in cfg to those of every function that has former
 // keys. A former key can't be mapped back to its function, and an outcome that expires before that
 // function expects it to would be paid again.
-func (x *Functions) WithRetentionOfRenamed(s Config) *Config {
+func (x *Functions) WithRetentionOfRenamed(cfg Config) *Config {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, function := range x.byScope {
@@ -96,8 +100,8 @@ func (x *Functions) WithRetentionOfRenamed(s Config) *Config {
 
 		// This comes first, because a FailureRetention of zero stands for the Retention that's
 		// about to change.
-		s.FailureRetention = max(cmp.Or(s.FailureRetention, s.Retention), cmp.Or(renamed.FailureRetention, renamed.Retention))
-		s.Retention = max(s.Retention, renamed.Retention)
+		cfg.FailureRetention = max(cmp.Or(cfg.FailureRetention, cfg.Retention), cmp.Or(renamed.FailureRetention, renamed.Retention))
+		cfg.Retention = max(cfg.Retention, renamed.Retention)
 	}
-	return &s
+	return &cfg
 }

@@ -43,9 +43,9 @@ type Observer struct {
 }
 
 // ReplaceObserver sets the observer, and notes whether that loses a hook.
-func (s *Config) ReplaceObserver(o Observer) {
-	s.observerDropsHook = o.dropsHookOf(&s.Observer)
-	s.Observer = o
+func (cfg *Config) ReplaceObserver(o Observer) {
+	cfg.observerDropsHook = o.dropsHookOf(&cfg.Observer)
+	cfg.Observer = o
 }
 
 // ContextFor calls the Begin hook, and returns the context to run the call with.

@@ -54,10 +54,6 @@ type Operation struct {
 	Resumables  *resume.Registry // see Resume
 	Functions   *Functions       // see Resolve
 	StoreChecks *storeChecks     // see Verify
-
-	// WarnedOfFirstFormat has the name of each wrapped function, and whether package former warned that it
-	// used a record in the first format.
-	WarnedOfFirstFormat *sync.Map
 }
 
 // Secrets is behind a pointer so that a program that prints its Operation shows only an address.
@@ -151,7 +147,6 @@ func New(alias api.Alias, d driver.Driver, g driver.Guarantee, opts ...api.Opera
 	op.Functions = new(Functions)
 	op.StoreChecks = newStoreChecks(d)
 	op.StoreChecks.noteDefaults(&op.Defaults)
-	op.WarnedOfFirstFormat = new(sync.Map)
 	op.logLostHook()
 	return op, nil
 }

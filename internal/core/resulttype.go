@@ -10,8 +10,8 @@ import (
 
 // ResultType works out how to store results of type t, or fails if the codec can't. The check uses
 // reflection and every call needs it, so the answer is cached for the operation's own codec.
-func (op *Operation) ResultType(t reflect.Type, s *Config) (*outcome.Type, error) {
-	if s.UsesOperationCodec {
+func (op *Operation) ResultType(t reflect.Type, cfg *Config) (*outcome.Type, error) {
+	if cfg.UsesOperationCodec {
 		if known, ok := op.resultTypeCache.Load(t); ok {
 			return known.(*outcome.Type), nil //nolint:forcetypeassert // nothing else is stored
 		}
@@ -21,7 +21,7 @@ func (op *Operation) ResultType(t reflect.Type, s *Config) (*outcome.Type, error
 		name := outcome.TypeName(t)
 		names = append([]string{name}, firstformat.TypeNames(name)...)
 	}
-	known, err := outcome.NewType(s.Codecs.Write, t, names[0], names[1:]...)
+	known, err := outcome.NewType(cfg.Codecs.Write, t, names[0], names[1:]...)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func (op *Operation) ResultType(t reflect.Type, s *Config) (*outcome.Type, error
 		return nil, err
 	}
 	known.Fixed = op.TypeNames
-	if s.UsesOperationCodec {
+	if cfg.UsesOperationCodec {
 		op.resultTypeCache.Store(t, known)
 	}
 	return known, nil

@@ -44,18 +44,18 @@ func (op *Operation) startShedding() {
 	op.StepEngine.UseGate(gate)
 }
 
-func (op *Operation) checkShedding(s *Config) error {
+func (op *Operation) checkShedding(cfg *Config) error {
 	switch {
 	case op.ShedAfter == 0:
 		return nil
-	case s.FailOpen:
+	case cfg.FailOpen:
 		return errors.New("WithLoadShedding refuses calls while the store is slow, whereas WithFailOpen runs them unprotected; remove one of them")
 	case op.ShedAfter > maxShedAfter:
 		return fmt.Errorf("WithLoadShedding(%v) would let the store's requests time out; use at most %v", op.ShedAfter,
-			min(maxShedAfter, s.LeaseTTL/slowRepliesPerLease))
-	case op.ShedAfter > s.LeaseTTL/slowRepliesPerLease:
+			min(maxShedAfter, cfg.LeaseTTL/slowRepliesPerLease))
+	case op.ShedAfter > cfg.LeaseTTL/slowRepliesPerLease:
 		return fmt.Errorf("WithLoadShedding(%v) would let the store respond too slowly for a lease of %v; use at most %v, or a lease of at least %v",
-			op.ShedAfter, s.LeaseTTL, s.LeaseTTL/slowRepliesPerLease, op.ShedAfter*slowRepliesPerLease)
+			op.ShedAfter, cfg.LeaseTTL, cfg.LeaseTTL/slowRepliesPerLease, op.ShedAfter*slowRepliesPerLease)
 	}
 	return nil
 }

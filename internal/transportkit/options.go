@@ -10,21 +10,21 @@ import (
 var (
 	// FirstScopeIsName means that each call's first scope is a handler's name, so only the remaining
 	// scopes identify the caller.
-	FirstScopeIsName = core.Setting(func(s *core.Config, _ *core.Operation) error { s.FirstScopeIsFuncName = true; return nil })
+	FirstScopeIsName = core.Setting(func(cfg *core.Config, _ *core.Operation) error { cfg.FirstScopeIsFuncName = true; return nil })
 
 	// NewFingerprint means that earlier releases compute another fingerprint for this call, so they
 	// must not compare its record.
-	NewFingerprint = core.Setting(func(s *core.Config, _ *core.Operation) error { s.HasNewFingerprint = true; return nil })
+	NewFingerprint = core.Setting(func(cfg *core.Config, _ *core.Operation) error { cfg.HasNewFingerprint = true; return nil })
 
 	// ReplaysInconclusive means that duplicates receive what call.KeepInconclusive saved.
-	ReplaysInconclusive = core.Setting(func(s *core.Config, _ *core.Operation) error { s.ReplaysInconclusive = true; return nil })
+	ReplaysInconclusive = core.Setting(func(cfg *core.Config, _ *core.Operation) error { cfg.ReplaysInconclusive = true; return nil })
 
 	// Keyless means that the transport made up the call's key. Such a call has no duplicates, so it
 	// needs no rerun window, and under ExactlyOnce, no second transaction to store its failure.
-	Keyless = core.Setting(func(s *core.Config, op *core.Operation) error {
-		s.RerunWindow = 0
+	Keyless = core.Setting(func(cfg *core.Config, op *core.Operation) error {
+		cfg.RerunWindow = 0
 		if op.Guarantee == driver.ExactlyOnce {
-			s.Policy = engine.PolicyRelease
+			cfg.Policy = engine.PolicyRelease
 		}
 		return nil
 	})
