@@ -35,6 +35,18 @@ func TestOperationThatNewHasNotMadeIsRefused(t *testing.T) {
 	}
 }
 
+// Adapters use these methods to recognize an operation that they must refuse.
+func TestZeroOperationDescribesItselfWithoutPanicking(t *testing.T) {
+	t.Parallel()
+	op := new(idem.Operation)
+	if op.Alias() != "" || op.Guarantee() != 0 || op.Driver() != nil || op.FailurePolicy() != 0 {
+		t.Errorf("got %q, %v, %v, and %v, want zero values", op.Alias(), op.Guarantee(), op.Driver(), op.FailurePolicy())
+	}
+	if kind := op.Classify(idem.Permanent(errDeclined)); kind != idem.KindDomain {
+		t.Errorf("got %v, want KindDomain", kind)
+	}
+}
+
 // wrapper is a driver whose method Unwrap returns nil.
 type wrapper struct{ driver.Driver }
 
