@@ -64,3 +64,21 @@ type Alias string
 
 func (Alias) wrapOption()    {}
 func (Alias) executeOption() {}
+
+// ScopeOption is the result of idem.WithScope.
+type ScopeOption interface {
+	KeyOption
+	Scope() string
+}
+
+// Scope returns the option that adds a scope to a key.
+func Scope(scope string) KeyOption { return scopeOption(scope) }
+
+// scopeOption is a string so that a constant scope needs no allocation. A request that contains one has
+// the type's name in its fingerprint.
+type scopeOption string
+
+func (o scopeOption) Scope() string { return string(o) }
+func (scopeOption) wrapOption()     {}
+func (scopeOption) executeOption()  {}
+func (scopeOption) keyOption()      {}

@@ -74,11 +74,11 @@ func ApplyOptions(ctx context.Context, op *core.Operation, opts []api.ExecuteOpt
 // ignores any other.
 func (r *Request) ApplyOption(o any, op *core.Operation) (err error) {
 	switch o := o.(type) {
-	case core.ScopeOption:
-		if o.Scope == "" {
+	case api.ScopeOption:
+		if o.Scope() == "" {
 			return errors.New("WithScope: the scope must not be empty")
 		}
-		r.Scope = identity.AppendPart(cmp.Or(r.Scope, op.NestedScopePrefix), o.Scope)
+		r.Scope = identity.AppendPart(cmp.Or(r.Scope, op.NestedScopePrefix), o.Scope())
 	case former.FirstFormatOption:
 		r.FirstFormatLocator = o
 	case core.IfUnchangedOption:

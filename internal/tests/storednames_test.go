@@ -98,10 +98,16 @@ func TestFailuresThatWrapIdemsErrorsKeepTheirStoredBytes(t *testing.T) {
 func TestFingerprintsKeepTheNamesOfIdemsTypes(t *testing.T) {
 	t.Parallel()
 
-	found, err := identity.Fingerprint(nil, struct{ Causes []error }{[]error{taggedError[idem.Alias]{}, &idem.ReplayedError{}}})
-	testenv.Must(t, err)
-	if got, want := fmt.Sprintf("%.8x", found.Current), "01000000c289cad6"; got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for want, request := range map[string]any{
+		"01000000c289cad6": struct{ Causes []error }{[]error{taggedError[idem.Alias]{}, &idem.ReplayedError{}}},
+		"01000000f45463a1": struct{ Found idem.Outcome }{idem.Succeeded("ch_1")},
+		"010000005000b81c": struct{ Options []idem.KeyOption }{[]idem.KeyOption{idem.WithScope("refund")}},
+	} {
+		found, err := identity.Fingerprint(nil, request)
+		testenv.Must(t, err)
+		if got := fmt.Sprintf("%.8x", found.Current); got != want {
+			t.Errorf("%T: got %s, want %s", request, got, want)
+		}
 	}
 }
 

@@ -22,7 +22,7 @@ type Address struct {
 
 func (a Address) keyOptions() (opts []api.KeyOption) {
 	for _, scope := range a.Scopes {
-		opts = append(opts, core.Scope(scope))
+		opts = append(opts, api.Scope(scope))
 	}
 	if firstFormat, ok := a.FirstFormat.(api.KeyOption); ok {
 		opts = append(opts, firstFormat)

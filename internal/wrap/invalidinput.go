@@ -13,7 +13,6 @@ import (
 	api "github.com/idem-go/idem/internal/api"
 	"github.com/idem-go/idem/internal/call"
 	"github.com/idem-go/idem/internal/coding"
-	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/format/identity"
 	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/settle"
@@ -84,7 +83,7 @@ func roughSize(v reflect.Value, depth int) (size int) {
 func (w *Func[In, Out]) isUnused(ctx context.Context, key string) bool {
 	scopes := make([]api.KeyOption, len(w.scopes))
 	for i, scope := range w.scopes {
-		scopes[i] = core.Scope(scope)
+		scopes[i] = api.Scope(scope)
 	}
 	_, found, err := settle.Inspect(ctx, w.op, key, scopes...)
 	return err == nil && !found

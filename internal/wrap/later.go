@@ -28,7 +28,7 @@ func Later[In any](
 		run = func(ctx context.Context, in In) (struct{}, error) { return struct{}{}, fn(ctx, in) }
 	}
 	formerNames, opts := cutFormerNames(opts)
-	defaults := []api.WrapOption{core.Scope(identity.LaterScope), ResumableOption{}}
+	defaults := []api.WrapOption{api.Scope(identity.LaterScope), ResumableOption{}}
 	w, err := New("Later", op, name, key, run, slices.Concat(defaults, opts))
 	if err != nil {
 		return nil, err

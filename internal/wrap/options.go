@@ -74,8 +74,8 @@ func (w *Func[In, Out]) collectOptions(caller string, opts []api.WrapOption) ([]
 		case FormerNameOption:
 			return nil, api.ConfigError(w.op.Alias, "%s: only Later accepts WithFormerName; keep the old name or use WithFormerKey, "+
 				"or earlier calls run again", caller)
-		case core.ScopeOption:
-			w.opts = append(w.opts, core.Scope(strings.Clone(o.Scope)))
+		case api.ScopeOption:
+			w.opts = append(w.opts, api.Scope(strings.Clone(o.Scope())))
 		case WithoutFingerprintOption: // see checkInputIsCompared
 		case ResumableOption:
 			w.resumable = true

@@ -72,7 +72,7 @@ func New[In, Out any](
 		return nil, api.ConfigError(op.Alias, "%s: the function must not be nil", caller)
 	}
 	name = strings.Clone(name)
-	w := &Func[In, Out]{op: op, fn: fn, opts: []api.ExecuteOption{core.Scope(name)}}
+	w := &Func[In, Out]{op: op, fn: fn, opts: []api.ExecuteOption{api.Scope(name)}}
 	former.AddFunction(op, name)
 	defaults, err := w.collectOptions(caller, opts)
 	if err != nil {
