@@ -23,7 +23,7 @@ const minRequestTime = time.Minute
 
 // These complete the sentence of [stepRunner.cannotTell].
 const (
-	stillArrivingText = "its last request may not be visible yet"
+	stillArrivingText = "its last request may not be visible yet; idem waits until it must be, and then asks the provider"
 	settleAdvice      = "; check with the provider, and then settle it with idem resolve or Operation.Resolve"
 	withoutLookupText = "it began without a lookup" + settleAdvice
 	mixedText         = "a request may have been sent without a lookup, so a search may miss it" + settleAdvice
