@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/gin-gonic/gin v1.13.0
-	github.com/idem-go/idem v0.0.0-20270109023541-5a813710b9c6
+	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemriver
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109023541-5a813710b9c6
+	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
 	github.com/riverqueue/river v0.52.0
 	github.com/riverqueue/river/rivertype v0.52.0
 )
