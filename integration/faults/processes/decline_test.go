@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/jmoiron/sqlx"
 
@@ -66,7 +65,7 @@ func readBalance(ctx context.Context, db sqlx.ExtContext, do task) (cents int, e
 
 // withdraw writes the answer that its caller receives to the ledger.
 func withdraw(ctx context.Context, do task, d driver.Driver) error {
-	op, err := idem.New("withdrawals", &transactionPointDriver{Driver: d, killAt: do.KillAt}, idem.ExactlyOnce, idem.WithWait(time.Minute),
+	op, err := idem.New("withdrawals", &transactionPointDriver{Driver: d, killAt: do.KillAt}, idem.ExactlyOnce, longWait,
 		idem.WithFailurePolicy(idem.PolicyCache), idem.ReplayableSentinel("funds", errNoFunds))
 	if err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -21,7 +20,7 @@ import (
 // held returns an operation with PolicyHold. If the outcome of a key is unknown, the operation
 // reads the ledger to find out whether the card was charged.
 func held(d driver.Driver, ledger string, killAt killPoint) (*idem.Operation, error) {
-	return idem.New("held", d, idem.AtLeastOnce, idem.WithWait(time.Minute),
+	return idem.New("held", d, idem.AtLeastOnce, longLease, longWait,
 		idem.WithFailurePolicy(idem.PolicyHold), idem.WithReconcileAfter(0), idem.WithReconcile(func(_ context.Context, key string) (idem.Outcome, error) {
 			if err := effect(ledger+".asked", key, killAt); err != nil {
 				return idem.Outcome{}, err
@@ -103,7 +102,7 @@ func TestNextProcessReconcilesIfTheFirstIsKilled(t *testing.T) {
 		t.Helper()
 		do := task{Name: "charge", Where: where, Key: "pay-42", Ledger: filepath.Join(t.TempDir(), "ledger")}
 		do.diesAt(t, "charged")
-		plain := stores.Operation(t, "held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), idem.WithWait(time.Minute))
+		plain := stores.Operation(t, "held", d, idem.AtLeastOnce, idem.WithFailurePolicy(idem.PolicyHold), longLease, longWait)
 		if _, err := idem.Execute(t.Context(), do.Key, pay(do), idem.On(plain)); !errors.Is(err, idem.ErrOutcomeUnknown) {
 			t.Fatal("the outcome of the dead process should be unknown:", err)
 		}

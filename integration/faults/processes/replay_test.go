@@ -28,7 +28,7 @@ func (e *stockError) UnmarshalBinary(b []byte) error { e.item = string(b); retur
 var errFrozen = errors.New("the account is frozen")
 
 func failing(d driver.Driver) (*idem.Operation, error) {
-	return idem.New("failing", d, idem.AtLeastOnce, idem.Replayable[*declinedError]("declined"),
+	return idem.New("failing", d, idem.AtLeastOnce, longLease, idem.Replayable[*declinedError]("declined"),
 		idem.Replayable[stockError]("out_of_stock"), idem.ReplayableSentinel("frozen", errFrozen))
 }
 

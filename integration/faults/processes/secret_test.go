@@ -34,7 +34,7 @@ func encrypted(t *testing.T, d driver.Driver, keys ...byte) *idem.Operation {
 	}
 	transform, err := aead.New(ring[0], ring[1:]...)
 	testenv.Must(t, err)
-	op := stores.Operation(t, "sealed", d, idem.AtLeastOnce, idem.WithTransforms(transform), idem.Replayable[*declinedError]("declined"),
+	op := stores.Operation(t, "sealed", d, idem.AtLeastOnce, longLease, idem.WithTransforms(transform), idem.Replayable[*declinedError]("declined"),
 		idem.WithFingerprintKey([]byte("0123456789abcdef")))
 	return op
 }

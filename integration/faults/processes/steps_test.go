@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
@@ -15,7 +14,7 @@ import (
 )
 
 func trips(d driver.Driver) (*idem.Operation, error) {
-	return idem.New("trips", d, idem.AtLeastOnce, idem.WithWait(time.Minute))
+	return idem.New("trips", d, idem.AtLeastOnce, longLease, longWait)
 }
 
 // trip returns a function with three steps, each of which has an effect.
@@ -59,7 +58,7 @@ func TestRunAfterACrashSkipsFinishedSteps(t *testing.T) {
 			do := task{Name: "steps", Where: where, Key: "died " + point, Ledger: filepath.Join(t.TempDir(), "ledger")}
 			do.diesAt(t, point)
 			died := counts(t, do.Ledger)
-			wg.Go(func() { // at the same time, because each call waits for the lease of a dead process
+			wg.Go(func() {
 				if err := resume(t.Context(), do, op, want); err != nil {
 					t.Errorf("died %s: %v", point, err)
 				}

@@ -11,7 +11,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance/faults"
 	"github.com/idem-go/idem/driver"
 	_ "github.com/idem-go/idem/drivers/mongo/mongourl"
@@ -25,6 +27,13 @@ import (
 
 // childProcess is the variable that makes the test binary perform a task in a new process.
 const childProcess testenv.Child[task] = "IDEM_TEST_TASK"
+
+// A stalled server must cost a live process neither its lease nor its wait. The lease of a process that is
+// killed expires at once, whatever its length.
+var (
+	longLease = idem.WithLeaseTTL(10 * time.Minute)
+	longWait  = idem.WithWait(10 * time.Minute)
+)
 
 // task is what a child process does.
 type task struct {

@@ -28,6 +28,13 @@ var small = []string{
 	"--setParameter=minSnapshotHistoryWindowInSeconds=30",
 }
 
+// manyWriters keeps a few blocked writes from stalling every test that shares the server. A write that waits for
+// another client's open transaction can keep its ticket, and on two cores, MongoDB would have only about eight.
+var manyWriters = []string{
+	"--setParameter=storageEngineConcurrencyAdjustmentAlgorithm=fixedConcurrentTransactions",
+	"--setParameter=storageEngineConcurrentWriteTransactions=128",
+}
+
 // ReplicaSet is a group of servers that have the same data.
 type ReplicaSet struct {
 	Name    string
@@ -41,7 +48,7 @@ func newReplicaSet(config Config, name string, members int, role ...string) *Rep
 
 	for i := range members {
 		member := newServer(config, "mongod", name+"-"+strconv.Itoa(i))
-		member.arguments = slices.Concat(member.arguments, []string{"--dbpath", member.dir, "--replSet", name}, role, small, config.Arguments)
+		member.arguments = slices.Concat(member.arguments, []string{"--dbpath", member.dir, "--replSet", name}, role, small, manyWriters, config.Arguments)
 		set.Members = append(set.Members, member)
 	}
 
