@@ -65,6 +65,12 @@ type Alias string
 func (Alias) wrapOption()    {}
 func (Alias) executeOption() {}
 
+// FormerName is the result of idem.WithFormerName. A request that contains one has it in its fingerprint as
+// a string.
+type FormerName string
+
+func (FormerName) wrapOption() {}
+
 // ScopeOption is the result of idem.WithScope.
 type ScopeOption interface {
 	KeyOption

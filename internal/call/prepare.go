@@ -64,13 +64,13 @@ func (c *Call) findOperation(ctx context.Context, opts []api.ExecuteOption) (err
 	for _, o := range opts {
 		switch o := o.(type) {
 		case core.OnOption:
-			if !o.Op.IsValid() {
+			if !o.Operation().IsValid() {
 				return c.NewError(api.ErrConfig, errors.New("On: the operation "+core.NotFromNewText))
 			}
 			if c.Op != nil {
 				return c.NewError(api.ErrConfig, errors.New("idem.On was passed more than once; pass only one operation"))
 			}
-			c.Op = o.Op
+			c.Op = o.Operation()
 		case api.Alias:
 			if o == "" {
 				return c.NewError(api.ErrConfig, errors.New("the operation alias passed to the call must not be empty"))

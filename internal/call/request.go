@@ -82,17 +82,15 @@ func (r *Request) ApplyOption(o any, op *core.Operation) (err error) {
 	case former.FirstFormatOption:
 		r.FirstFormatLocator = o
 	case core.IfUnchangedOption:
-		if o.Fence <= 0 || o.State == 0 {
+		r.ExpectedFence, r.ExpectedState, r.ExpectedEnd = o.Expected()
+		if r.ExpectedFence <= 0 || r.ExpectedState == 0 {
 			return errors.New("IfUnchanged: the record is empty; pass one that Inspect found")
 		}
-		r.ExpectedFence = o.Fence
-		r.ExpectedState = o.State
-		r.ExpectedEnd = o.End
 	case core.AtStepOption:
 		if r.Step != nil {
 			return errors.New("AtStep was passed more than once")
 		}
-		r.Step = o.Name
+		r.Step = o.Name()
 	case core.AdapterOption:
 		r.OutcomeAdapter = o.Adapter
 		err = core.ErrIfNil("WithOutcomeAdapter", o.Adapter == nil)

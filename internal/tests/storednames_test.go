@@ -111,6 +111,35 @@ func TestFingerprintsKeepTheNamesOfIdemsTypes(t *testing.T) {
 	}
 }
 
+func TestRequestsThatContainAnOptionKeepTheirFingerprints(t *testing.T) {
+	t.Parallel()
+
+	op := memoryOperation(t, idem.AtLeastOnce)
+	const ofEmptyStruct = "0100000033201fe1"
+	for name, test := range map[string]struct {
+		option any
+		want   string
+	}{
+		"IfUnchanged":                 {idem.IfUnchanged(idem.Record{Fence: 7}), "01000000d26fcce2"},
+		"AtStep":                      {idem.AtStep("x"), "01000000f2be8c09"},
+		"On":                          {idem.On(op), "0100000058d9458d"},
+		"Alias":                       {idem.Alias("a"), "01000000588ad8da"},
+		"WithInputFingerprint":        {idem.WithInputFingerprint(), "01000000e7376b7f"},
+		"WithInputFingerprint(field)": {idem.WithInputFingerprint("A"), "010000004a89bda9"},
+		"WithFormerName":              {idem.WithFormerName("n"), "010000000462e59f"},
+		"WithOuterScope":              {idem.WithOuterScope(), ofEmptyStruct},
+		"Resumable":                   {idem.Resumable(), ofEmptyStruct},
+		"UntilDone":                   {idem.UntilDone(), ofEmptyStruct},
+		"the operation":               {op, ofEmptyStruct},
+	} {
+		found, err := identity.Fingerprint(nil, struct{ O []any }{[]any{test.option}})
+		testenv.Must(t, err)
+		if got := fmt.Sprintf("%.8x", found.Current); got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
+	}
+}
+
 // outcomeRecorder keeps the bytes of every outcome that it stores. It isn't safe for concurrent calls.
 type outcomeRecorder struct {
 	driver.Driver

@@ -38,8 +38,8 @@ func (w *Func[In, Out]) checkFingerprintTellsInputsApart(r *call.Request) error 
 	}
 
 	in := reflect.TypeFor[In]()
-	unseen, err := identity.CheckType(in, w.fingerprint.Fields...)
-	if err != nil && !namesPayloadMethod(in, w.fingerprint.Fields) {
+	unseen, err := identity.CheckType(in, w.fingerprint.fields...)
+	if err != nil && !namesPayloadMethod(in, w.fingerprint.fields) {
 		return err
 	}
 	if err := call.CheckFingerprintSeesAll(w.op, unseen); err != nil {
@@ -48,7 +48,7 @@ func (w *Func[In, Out]) checkFingerprintTellsInputsApart(r *call.Request) error 
 
 	// With an interface as the input, Refund{5} would receive the result of Capture{5}. Comparing
 	// the dynamic type would change stored fingerprints.
-	if len(w.fingerprint.Fields) > 0 || in.Kind() != reflect.Interface || in.NumMethod() == 0 || w.op.Format.Unchecked[in] {
+	if len(w.fingerprint.fields) > 0 || in.Kind() != reflect.Interface || in.NumMethod() == 0 || w.op.Format.Unchecked[in] {
 		return nil
 	}
 	return fmt.Errorf("the fingerprint ignores an input's type, so one command can receive another's result; "+
@@ -94,11 +94,11 @@ func standsForInput(v any, input reflect.Type) bool {
 // overlap, or if the earlier list names a field that this input lacks, because either suggests a
 // deliberate replacement.
 func (o InputFingerprintOption) wouldAddTo(earlier InputFingerprintOption, input reflect.Type) bool {
-	for _, field := range earlier.Fields {
+	for _, field := range earlier.fields {
 		overlaps := func(f string) bool { return strings.HasPrefix(f+".", field+".") || strings.HasPrefix(field, f+".") }
-		if !identity.HasField(input, field) || slices.ContainsFunc(o.Fields, overlaps) {
+		if !identity.HasField(input, field) || slices.ContainsFunc(o.fields, overlaps) {
 			return false
 		}
 	}
-	return len(earlier.Fields) > 0 && len(o.Fields) > 0
+	return len(earlier.fields) > 0 && len(o.fields) > 0
 }

@@ -21,7 +21,7 @@ func (w *Func[In, Out]) optionsFor(in In) []api.ExecuteOption {
 		compared, hasPassword = w.comparedPart.PartOf(compared)
 	}
 	// Clip makes append copy the slice, which concurrent calls share.
-	opts := append(slices.Clip(w.opts), fingerprintOfInput(compared, w.fingerprint.Fields))
+	opts := append(slices.Clip(w.opts), fingerprintOfInput(compared, w.fingerprint.fields))
 	if hasPassword {
 		opts = append(opts, core.HasPassword)
 	}

@@ -49,8 +49,8 @@ func Later[In any](
 // would reject.
 func cutFormerNames(opts []api.WrapOption) (names []string, others []api.WrapOption) {
 	for _, o := range opts {
-		if name, ok := o.(FormerNameOption); ok {
-			names = append(names, name.Name)
+		if name, ok := o.(api.FormerName); ok {
+			names = append(names, string(name))
 		} else {
 			others = append(others, o)
 		}

@@ -12,8 +12,16 @@ import (
 type InputFingerprintOption struct {
 	api.IsWrapOption
 
-	Fields []string
+	fields []string // a request that contains the option has this name in its fingerprint
 }
+
+// InputFingerprint returns the option that compares the named fields of the input, or all of them.
+func InputFingerprint(fields []string) InputFingerprintOption {
+	return InputFingerprintOption{fields: fields}
+}
+
+// Fields returns the argument of [InputFingerprint].
+func (o InputFingerprintOption) Fields() []string { return o.fields }
 
 // WithoutFingerprintOption is the result of idem.WithoutFingerprint.
 type WithoutFingerprintOption struct{ api.IsWrapOption }
@@ -42,13 +50,6 @@ type ResumableOption struct{ api.IsWrapOption }
 // UntilDoneOption is the result of idem.UntilDone.
 type UntilDoneOption struct{ api.IsWrapOption }
 
-// FormerNameOption is the result of idem.WithFormerName.
-type FormerNameOption struct {
-	api.IsWrapOption
-
-	Name string
-}
-
 // collectOptions keeps the options that concern the function or each of its calls, and returns
 // those that change the operation's defaults.
 func (w *Func[In, Out]) collectOptions(caller string, opts []api.WrapOption) ([]api.Option, error) {
@@ -60,7 +61,7 @@ func (w *Func[In, Out]) collectOptions(caller string, opts []api.WrapOption) ([]
 		case core.OnOption, api.Alias:
 			return nil, api.ConfigError(w.op.Alias, "%s: the operation is already the first argument; remove the On or Alias option", caller)
 		case InputFingerprintOption:
-			w.fingerprint = &InputFingerprintOption{Fields: core.CloneStrings(o.Fields)}
+			w.fingerprint = &InputFingerprintOption{fields: core.CloneStrings(o.fields)}
 		case ComparedPartOption:
 			w.comparedPart = o
 		case FormerInputFingerprintOption[In]:
@@ -71,7 +72,7 @@ func (w *Func[In, Out]) collectOptions(caller string, opts []api.WrapOption) ([]
 		case interface{ inputType() reflect.Type }:
 			return nil, api.ConfigError(w.op.Alias, "%s: WithFormerInputFingerprint's function takes %v, but the input is %v",
 				caller, o.inputType(), reflect.TypeFor[In]())
-		case FormerNameOption:
+		case api.FormerName:
 			return nil, api.ConfigError(w.op.Alias, "%s: only Later accepts WithFormerName; keep the old name or use WithFormerKey, "+
 				"or earlier calls run again", caller)
 		case api.ScopeOption:

@@ -66,7 +66,7 @@ func wrapWithFingerprint[M, Out any](
 func comparedFields(opts []idem.WrapOption) (fields []string, found bool) {
 	for _, o := range slices.Backward(opts) {
 		if option, ok := o.(wrap.InputFingerprintOption); ok {
-			return option.Fields, true
+			return option.Fields(), true
 		}
 	}
 	return nil, false
