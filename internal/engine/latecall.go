@@ -62,6 +62,10 @@ func (c *Call) holdOwner(generation int64) string {
 // AwaitsLateRun reports whether Resume will look at an UntilDone call again although its outcome is
 // unknown. Otherwise, only an operator or a client's retry continues it.
 func AwaitsLateRun(call *driver.Record) bool {
+	return call.State == driver.StateUncertain && isMarkedForLateRun(call)
+}
+
+func isMarkedForLateRun(call *driver.Record) bool {
 	isLateRun := call.OnLapse == driver.Uncertain && owner.HasWindow(call.Owner) // it crashed, or placed no hold
-	return call.State == driver.StateUncertain && (isLateRun || owner.IsLookupHold(call.Owner))
+	return isLateRun || owner.IsLookupHold(call.Owner)
 }

@@ -105,10 +105,7 @@ func (w *Func[In, Out]) newResumeFunction(scope string) resume.Function {
 		Continues: func(ctx context.Context, k *driver.UnfinishedKey) bool { return call.ContinuesByLookups(ctx, op, k) },
 		Prepare:   w.prepareResume, Track: op.Engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
-			done, err := op.Engine.MarkUnknown(ctx, k)
-			if done && op.Defaults.RerunWindow > 0 {
-				op.Engine.PlaceWindowHoldAfterGivingUp(ctx, k, op.Defaults.LeaseTTL)
-			}
+			done, err := op.Engine.GiveUp(ctx, k, &op.Defaults.Settings)
 			if done {
 				notifyForUnfinishedKey(ctx, op, k, w.originalKey(k), engine.NoticeNotResumed, reason)
 			}

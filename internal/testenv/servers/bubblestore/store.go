@@ -28,7 +28,8 @@ type Store struct {
 	requests chan request
 	handled  chan struct{}
 
-	isKilled atomic.Bool
+	isKilled     atomic.Bool
+	requestsLeft atomic.Int64 // the process is killed when a request brings this to zero
 }
 
 type request struct {
@@ -66,9 +67,18 @@ func (s *Store) NewProcess() *Store {
 // Kill makes this connection's later requests fail, so that its claims are left behind as in a crash.
 func (s *Store) Kill() { s.isKilled.Store(true) }
 
+// KillAtRequest kills the process just before the nth request from now, counting from 1.
+func (s *Store) KillAtRequest(n int) { s.requestsLeft.Store(int64(n)) }
+
+// IsKilled reports whether the process has been killed.
+func (s *Store) IsKilled() bool { return s.isKilled.Load() }
+
 var errKilled = errors.New("the process was killed")
 
 func send[P, R any](ctx context.Context, s *Store, method func(context.Context, P) (R, error), p P) (res R, err error) {
+	if s.requestsLeft.Add(-1) == 0 {
+		s.Kill()
+	}
 	switch {
 	case s.isKilled.Load():
 		return res, errKilled

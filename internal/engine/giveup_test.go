@@ -41,7 +41,7 @@ func TestGivingUpMakesTheOutcomeUnknownWithoutFeatureCorrect(t *testing.T) {
 				store.ClaimHooks = []spy.Hook{row.claim}
 				store.CompleteHook = row.complete
 
-				done, err := engine.New(olderDriver{store, driver.FeatureCorrect}, driver.AtLeastOnce, 0).MarkUnknown(t.Context(), found)
+				done, err := engine.New(olderDriver{store, driver.FeatureCorrect}, driver.AtLeastOnce, 0).GiveUp(t.Context(), found, &engine.Settings{})
 				wantMatch(t, err, row.err)
 				wantEqual(t, "done", done, row.done)
 				wantEqual(t, "state", jobRecord(t, store).State, row.state)
@@ -60,7 +60,7 @@ func TestGivingUpMakesTheOutcomeUnknownEvenIfTheRecordCannotBeResolved(t *testin
 			d = store
 			found.State = 0 // how a driver lists an expired record
 		}
-		_, err := engine.New(d, driver.AtLeastOnce, 0).MarkUnknown(t.Context(), found)
+		_, err := engine.New(d, driver.AtLeastOnce, 0).GiveUp(t.Context(), found, &engine.Settings{})
 		testenv.Must(t, err)
 		wantEqual(t, "state", jobRecord(t, store).State, driver.StateUncertain)
 	}

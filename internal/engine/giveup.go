@@ -8,10 +8,43 @@ import (
 	"github.com/idem-go/idem/internal/engine/request"
 )
 
-// MarkUnknown gives up on an unfinished key by making its outcome unknown. The store keeps the
-// input, so Resume can still run the function if an operator resolves the key as not run. done is
-// false if the key is no longer unfinished.
-func (e *Engine) MarkUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
+// GiveUp makes an unfinished key's outcome unknown, and hides the key from Resume. The store keeps the
+// input, so Resume can still run the function if an operator resolves the key as not run. done is false
+// if the key is no longer unfinished.
+func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (done bool, err error) {
+	if k.State != 0 && isMarkedForLateRun(&k.Record) {
+		return e.endLateRuns(ctx, k, s)
+	}
+	done, err = e.markUnknown(ctx, k)
+	// A hold lets "not run" allow a run after the rerun window. Without it, an operator has to resolve
+	// the key twice, because a late call after the first resolution only places the missing hold.
+	if done && s.RerunWindow > 0 {
+		_, _ = e.placeFinalHold(ctx, k, s)
+	}
+	return done, err
+}
+
+// endLateRuns gives up with a hold alone, because only a claim can remove the mark that [AwaitsLateRun]
+// reads. If the key were hidden from Resume first, a crash could leave it saying forever that idem is
+// still asking.
+func (e *Engine) endLateRuns(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (done bool, err error) {
+	// An operator may have changed the key since Resume found it, and a hold would undo their finding.
+	now, err := e.Inspect(ctx, k.Key)
+	if err != nil || now.Record.Fence != k.Fence || now.Record.State != k.State {
+		return false, err
+	}
+	return e.placeFinalHold(ctx, k, s)
+}
+
+func (e *Engine) placeFinalHold(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (held bool, err error) {
+	// Leave Settings.Reconcile unset, or the hold would mark the key as unfinished, and Resume
+	// would find it again.
+	c := Call{Key: k.Key, Owner: k.Owner, Settings: &Settings{LeaseTTL: s.LeaseTTL}}
+	_, held, err = e.placeWindowHold(ctx, &c, k.Generation, k.Fence)
+	return held, err
+}
+
+func (e *Engine) markUnknown(ctx context.Context, k *driver.UnfinishedKey) (done bool, err error) {
 	r, ok := driver.As[driver.Resolver](e.fullDriver)
 	if !ok || !e.caps.Features.Has(driver.FeatureCorrect) || k.State == 0 {
 		return request.Send(ctx, nil, request.Background, e.markUnknownByClaim, k, nil)
