@@ -12,9 +12,6 @@ import (
 // input, so Resume can still run the function if an operator resolves the key as not run. done is false
 // if the key is no longer unfinished.
 func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (done bool, err error) {
-	if k.State != 0 && isMarkedForLateRun(&k.Record) {
-		return e.endLateRuns(ctx, k, s)
-	}
 	done, err = e.markUnknown(ctx, k)
 	// A hold lets "not run" allow a run after the rerun window. Without it, an operator has to resolve
 	// the key twice, because a late call after the first resolution only places the missing hold.
@@ -24,10 +21,15 @@ func (e *Engine) GiveUp(ctx context.Context, k *driver.UnfinishedKey, s *Setting
 	return done, err
 }
 
-// endLateRuns gives up with a hold alone, because only a claim can remove the mark that [AwaitsLateRun]
-// reads. If the key were hidden from Resume first, a crash could leave it saying forever that idem is
-// still asking.
-func (e *Engine) endLateRuns(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (done bool, err error) {
+// GiveUpUntilDone is like [Engine.GiveUp] for an UntilDone call, which must not be left with the mark that
+// [AwaitsLateRun] reads, or it would say forever that idem is still asking. Only a hold removes that mark.
+// If the call has it, or markUnknownByClaim would add it, this therefore gives up with a hold alone, so that
+// a crash can't come between the two.
+func (e *Engine) GiveUpUntilDone(ctx context.Context, k *driver.UnfinishedKey, s *Settings) (done bool, err error) {
+	wouldKeepMark := isMarkedForLateRun(&k.Record) || !e.caps.Features.Has(driver.FeatureCorrect)
+	if !wouldKeepMark || s.RerunWindow == 0 || k.State == 0 {
+		return e.GiveUp(ctx, k, s)
+	}
 	// An operator may have changed the key since Resume found it, and a hold would undo their finding.
 	now, err := e.Inspect(ctx, k.Key)
 	if err != nil || now.Record.Fence != k.Fence || now.Record.State != k.State {

@@ -99,13 +99,17 @@ func (w *Func[In, Out]) formerKeysOf(key string) ([]driver.Key, error) {
 
 func (w *Func[In, Out]) newResumeFunction(scope string) resume.Function {
 	op := w.op
+	giveUp := op.Engine.GiveUp
+	if w.untilDone {
+		giveUp = op.Engine.GiveUpUntilDone
+	}
 	f := resume.Function{
 		Name: w.scopes[0], Scope: scope, Lease: op.Defaults.LeaseTTL, ReconcileAfter: op.Defaults.ReconcileAfter,
 		RerunWindow: op.Defaults.RerunWindow, Scheduled: identity.IsJobScope(w.scopes), UntilDone: w.untilDone,
 		Continues: func(ctx context.Context, k *driver.UnfinishedKey) bool { return call.ContinuesByLookups(ctx, op, k) },
 		Prepare:   w.prepareResume, Track: op.Engine.Track,
 		GiveUp: func(ctx context.Context, k *driver.UnfinishedKey, reason error) error {
-			done, err := op.Engine.GiveUp(ctx, k, &op.Defaults.Settings)
+			done, err := giveUp(ctx, k, &op.Defaults.Settings)
 			if done {
 				notifyForUnfinishedKey(ctx, op, k, w.originalKey(k), engine.NoticeNotResumed, reason)
 			}

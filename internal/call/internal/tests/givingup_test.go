@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -131,5 +132,105 @@ func TestGivingUpKeepsAFindingThatAnOperatorRecordedSinceTheScan(t *testing.T) {
 		s.resumeFor(3 * time.Hour)
 		s.wantStatus(paid)
 		b.wantPayments(t, 1)
+	})
+}
+
+// withoutCorrections is a custom driver that can give up on a key only by claiming it.
+type withoutCorrections struct{ *bubblestore.Store }
+
+func (d withoutCorrections) Capabilities() driver.Capabilities {
+	c := d.Store.Capabilities()
+	c.Features &^= driver.FeatureCorrect
+	return c
+}
+
+func TestCallThatWasGivenUpByAClaimDoesNotSayThatItIsAsking(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
+		b := newBank(losingRequests)
+		s := deploy(t, withoutCorrections{store}, b.charge())
+		s.wantResponse(pending)
+		time.Sleep(33 * day)
+		s.resumeFor(day)
+		s.wantPaidOrLeftToAnOperator(false, 0)
+
+		b.set(healthy)
+		testenv.Must(t, s.resolve(idem.NotRun(), s.seen()))
+		s.resumeFor(6 * time.Hour)
+		s.wantStatus(paid)
+	})
+}
+
+func TestLateRetryThatCrashesDoesNotSayThatItIsAskingWithoutAnInput(t *testing.T) {
+	t.Parallel()
+	dropInput := func(ctx context.Context) error {
+		attempt, _ := idem.FromContext(ctx)
+		attempt.DoNotRecord()
+		return nil
+	}
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
+		for request, crashed := 1, true; crashed; request++ {
+			b, doomed := newBank(healthy), store.NewProcess()
+			first, retry, s := deploy(t, store, inOrder(b.charge(), dropInput)), deploy(t, doomed, b.charge()), deploy(t, store, b.charge())
+			s.order = fmt.Sprint("order-", request)
+			first.order, retry.order = s.order, s.order
+			first.pay()
+			time.Sleep(2 * day)
+
+			doomed.KillAtRequest(request)
+			retry.pay()
+			crashed = doomed.IsKilled()
+			s.resumeFor(day)
+			if s.show().IsAsking {
+				t.Errorf("crash at request %d: the call still says that it's asking", request)
+			}
+			s.wantResponse(paid)
+			b.wantPayments(t, 1)
+		}
+	})
+}
+
+// overtakenWrite calls beforeWrite just before each claim or resolution.
+type overtakenWrite struct {
+	*bubblestore.Store
+
+	beforeWrite func()
+}
+
+func (d *overtakenWrite) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	d.beforeWrite()
+	return d.Store.Claim(ctx, p)
+}
+
+func (d *overtakenWrite) Resolve(ctx context.Context, p driver.ResolveParams) (driver.ResolveResult, error) {
+	d.beforeWrite()
+	return d.Store.Resolve(ctx, p)
+}
+
+// deployAtMostOnce is like [deploy] for a Resumable function whose reconciler can't tell.
+func deployAtMostOnce(t *testing.T, store driver.Driver, f function) *service {
+	t.Helper()
+	op := stores.Operation(t, "payments", store, idem.AtMostOnce, idem.WithLeaseTTL(lease), idem.WithReconcileAfter(lag),
+		idem.WithReconcile(func(context.Context, string) (idem.Outcome, error) { return idem.Outcome{}, errTimeout }))
+	pay := func(ctx context.Context, _ string) (string, error) { return "receipt", f(ctx) }
+	call, err := idem.Wrap(op, "pay", idem.KeyOf(strings.Clone), pay, idem.Resumable())
+	testenv.Must(t, err)
+	return &service{t: t, op: op, order: "order-7", call: call}
+}
+
+func TestGivingUpWithoutAWindowNeverUndoesAFinding(t *testing.T) {
+	t.Parallel()
+	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
+		t.Helper()
+		deployAtMostOnce(t, store, returning(errTimeout)).pay()
+		time.Sleep(2 * day)
+
+		s := deployAtMostOnce(t, store, returning(nil))
+		findNotRun := sync.OnceFunc(func() { testenv.Must(t, s.resolve(idem.NotRun(), s.seen())) })
+		testenv.Must(t, deployAtMostOnce(t, &overtakenWrite{store, findNotRun}, returning(nil)).op.ResumeOnce(t.Context()))
+		s.resumeFor(2 * time.Hour)
+		s.wantResponse(paid)
 	})
 }
