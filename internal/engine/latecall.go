@@ -53,7 +53,7 @@ func (c *Call) holdOwner(generation int64) string {
 		return owner.WindowHold(generation, c.Owner)
 	}
 	call := owner.WithNote(c.Owner, noteForClaim(c.Notes.latest))
-	if c.Settings.Reconcile && len(c.Input) > 0 && !c.isLateWithoutInput {
+	if c.Settings.Reconcile && len(c.Input) > 0 && !c.lostItsInput {
 		return owner.LookupHold(generation, call)
 	}
 	return owner.WindowHold(generation, call)
