@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -43,7 +44,7 @@ var endings = map[string]ending{
 		testenv.Must(t, s.resolve(idem.NotRun(), s.seen()))
 		return func(d driver.Driver) *idem.Operation {
 			op := stores.Operation(t, "payments", d, idem.AtLeastOnce, idem.WithRetention(idem.RetainForever), idem.WithLeaseTTL(lease))
-			_, err := idem.Wrap(op, "pay", idem.KeyOf(func(n int) string { return fmt.Sprint(n) }),
+			_, err := idem.Wrap(op, "pay", idem.KeyOf(strconv.Itoa),
 				func(context.Context, int) (string, error) { return "", errTimeout }, idem.UntilDone(), idem.WithoutFingerprint())
 			testenv.Must(t, err)
 			return op
@@ -166,8 +167,7 @@ func TestLateRetryThatCrashesDoesNotSayThatItIsAskingWithoutAnInput(t *testing.T
 	t.Parallel()
 	dropInput := func(ctx context.Context) error {
 		attempt, _ := idem.FromContext(ctx)
-		attempt.DoNotRecord()
-		return nil
+		return attempt.DoNotRecord()
 	}
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
 		t.Helper()
