@@ -3,7 +3,7 @@ module github.com/idem-go/idem/drivers/mongo
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
+	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
 	go.mongodb.org/mongo-driver/v2 v2.11.0
 )
 

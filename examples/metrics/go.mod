@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/metrics
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
-	github.com/idem-go/idem/idemotel v0.0.0-20270109025341-2b60b81f44b3
+	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
+	github.com/idem-go/idem/idemotel v0.0.0-20270109061833-11453bd3c1c4
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.16
-	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
+	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
 )
 
 require (

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemnats
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109025341-2b60b81f44b3
+	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
 )
