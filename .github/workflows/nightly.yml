@@ -11,7 +11,7 @@ permissions:
 jobs:
   test-all:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// part is a share of `make test-all` that takes about a quarter of an hour at most, on two cores.
+// part is a share of `make test-all`. On two cores, most take less than a quarter of an hour, but
+// programs-recovery takes several times as long.
 type part struct {
 	name    string
 	servers []string // names of scripts/services

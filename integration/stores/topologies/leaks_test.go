@@ -75,7 +75,7 @@ func TestSessionChecksLeaveNothingBehindAPoolThatIsClosedDuringAnOutage(t *testi
 	hosts := []*faults.Proxy{newProxy(t, server.Host), newProxy(t, server.Host), newProxy(t, server.Host)}
 	tables := []string{newTable(t, server), newTable(t, server)}
 	const proxyMethod = "github.com/idem-go/idem/conformance/faults.(*Proxy)."
-	ignored := []goleak.Option{goleak.IgnoreCurrent(), goleak.IgnoreAnyFunction(proxyMethod + "serve"), goleak.IgnoreAnyFunction(proxyMethod + "forward")}
+	ignored := []goleak.Option{goleak.IgnoreCurrent(), goleak.IgnoreAnyFunction(proxyMethod + "relay"), goleak.IgnoreAnyFunction(proxyMethod + "forward")}
 
 	var dialer countingDialer
 	pools := dialer.openPools(t, dsnWithHosts(t, server, hosts[0].Addr(), hosts[1].Addr(), hosts[2].Addr()))
