@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// part is a share of `make test-all`. On two cores, most take less than a quarter of an hour, but
-// programs-recovery takes several times as long.
+// part is a share of `make test-all`. On two cores, most take less than a quarter of an hour, and the
+// longest about half an hour.
 type part struct {
 	name    string
 	servers []string // names of scripts/services
