@@ -153,8 +153,9 @@ func stepsAreListed(s *suite) {
 	other := withKeepSteps(atLeastOnceClaim(severalWeeks), prefix+"2")
 	won := s.wantGranted(p)
 	want := []string{"7:charge,", "7:charge,", strings.Repeat("\xff", driver.MaxKeyPart)} // names aren't always unique
+	namesByKey := map[driver.Key]string{}
 	for _, name := range want {
-		s.finishStep(p.Key, won.Generation, name)
+		namesByKey[s.finishStep(p.Key, won.Generation, name).Key] = name
 	}
 	s.finishStep(p.Key, won.Generation-1, "of an earlier generation")
 	otherGeneration := s.wantGranted(other).Generation
@@ -166,18 +167,35 @@ func stepsAreListed(s *suite) {
 	if got := len(s.listStepNames(other.Key, otherGeneration)); got != manySteps {
 		s.Errorf("Steps returned %d steps of a long function, want %d", got, manySteps)
 	}
+	s.wantStepKeys(s.listSteps(p.Key, won.Generation), namesByKey)
 	s.wantAwkwardStepsListed()
 }
 
-// listStepNames returns the sorted names of a generation's finished steps.
-func (s *suite) listStepNames(of driver.Key, generation int64) (names []string) {
+// wantStepKeys checks that each step has its own record's key. A driver may instead leave all of them empty.
+func (s *suite) wantStepKeys(steps []driver.Step, namesByKey map[driver.Key]string) {
+	if !slices.ContainsFunc(steps, func(step driver.Step) bool { return step.Key != driver.Key{} }) {
+		return
+	}
+	for _, step := range steps {
+		if namesByKey[step.Key] != step.Name {
+			s.Errorf("the step %q has the Key %q, want the key of its own record", step.Name, step.Key)
+		}
+		delete(namesByKey, step.Key)
+	}
+}
+
+func (s *suite) listSteps(of driver.Key, generation int64) []driver.Step {
 	keeper, _ := driver.As[driver.StepKeeper](s.d)
 	res, err := keeper.Steps(s.ctx, driver.StepsParams{Key: of, Generation: generation})
 	if err != nil {
 		s.Fatalf("Steps returned %v", err)
 	}
+	return res.Steps
+}
 
-	for _, step := range res.Steps {
+// listStepNames returns the sorted names of a generation's finished steps.
+func (s *suite) listStepNames(of driver.Key, generation int64) (names []string) {
+	for _, step := range s.listSteps(of, generation) {
 		names = append(names, step.Name)
 		if step.CompletedAt.IsZero() {
 			s.Errorf("the step %q has a zero CompletedAt", step.Name)

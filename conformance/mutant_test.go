@@ -47,6 +47,10 @@ type fault struct {
 	searches  func(p *driver.UnfinishedParams)   // changes what Unfinished is asked
 	schedule  func(m *mutant, ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error)
 
+	export       func(m *mutant, p driver.ExportParams, next exportNext) error
+	imports      func(m *mutant, p driver.ImportParams, next importNext) error
+	awaitCommits func(m *mutant, ctx context.Context) error
+
 	unfinishedOrder func(a, b driver.UnfinishedKey) int     // replaces the order of Unfinished
 	listsSteps      func(steps []driver.Step) []driver.Step // changes what Steps returns
 }

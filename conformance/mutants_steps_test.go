@@ -16,6 +16,13 @@ var stepFaults = []fault{
 		slices.SortFunc(steps, func(a, b driver.Step) int { return cmp.Compare(a.Name, b.Name) })
 		return slices.CompactFunc(steps, func(a, b driver.Step) bool { return a.Name == b.Name })
 	}},
+	{name: "lists each step under its parent's key", steps: func(_ *mutant, p driver.StepsParams, next stepsNext) (driver.StepsResult, error) {
+		res, err := next(p)
+		for i := range res.Steps {
+			res.Steps[i].Key = p.Key
+		}
+		return res, err
+	}},
 	{name: "lists only the first page of steps", listsSteps: func(steps []driver.Step) []driver.Step {
 		return steps[:min(len(steps), stepsPerPage)]
 	}},

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestCaseNamesAreStable(t *testing.T) {
@@ -108,6 +109,53 @@ func join(args []any) string {
 		}
 	}
 	return strings.Join(words, " ")
+}
+
+func TestLevelNamesWhatABasicDriverLacks(t *testing.T) {
+	t.Parallel()
+	testenv.WantMessage(t, errors.New(describeLevel(fault{}.open(t, true))), "tiny driver is complete")
+
+	partial := fault{caps: func(c *driver.Capabilities) { c.Features &^= driver.FeatureCount | driver.FeatureDueAt }}
+	testenv.WantMessage(t, errors.New(describeLevel(partial.open(t, true))), "tiny driver is basic", "driver.FeatureCount and driver.FeatureDueAt")
+}
+
+func TestDurableDriverFailsIfNothingChecksThatOutcomesLast(t *testing.T) {
+	t.Parallel()
+	onlyTransactions := func(c *driver.Capabilities) { c.Guarantees = driver.GuaranteeSet(driver.ExactlyOnce) }
+	for what, e := range map[string]struct {
+		caps   func(*driver.Capabilities)
+		bubble bool
+		want   []string
+	}{
+		"no clock":          {want: []string{"lasting/outcomes"}},
+		"only transactions": {caps: onlyTransactions, want: []string{"lasting/committed-outcomes"}},
+		"a bubble":          {bubble: true},
+		"ephemeral":         {caps: func(c *driver.Capabilities) { c.Ephemeral = true }},
+	} {
+		h := fault{caps: e.caps}.harnessFor(e.bubble)
+		var failed []string
+		for _, c := range h.applicableCases(t, &runResults{cells: make(resultColumn)}) {
+			if strings.HasPrefix(c.name, "lasting/") && c.execute(t, h).Failed() {
+				failed = append(failed, c.name)
+			}
+		}
+		if !slices.Equal(failed, e.want) {
+			t.Errorf("%s: the cases %q failed, want %q", what, failed, e.want)
+		}
+	}
+}
+
+func TestDriverMayOmitStepKeys(t *testing.T) {
+	t.Parallel()
+	omitting := fault{listsSteps: func(steps []driver.Step) []driver.Step {
+		for i := range steps {
+			steps[i].Key = driver.Key{}
+		}
+		return steps
+	}}
+	if r := omitting.runCase(t, "steps/are-listed"); r.Failed() {
+		t.Error(r.text())
+	}
 }
 
 func TestKnownFailuresMustFail(t *testing.T) {

@@ -29,11 +29,13 @@ package console
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/driverkit/level"
 )
 
 // An Option changes what a console shows and allows.
@@ -79,14 +81,15 @@ func WithLogger(l *slog.Logger) Option {
 }
 
 // New returns a handler that shows the records in d, or an error if an option is invalid or the
-// driver can't list records. Put the handler behind a login, because it doesn't authenticate users
-// and checks permissions only for changes.
+// driver can't inspect, list, and correct records. Put the handler behind a login, because it doesn't
+// authenticate users and checks permissions only for changes.
 func New(d driver.Driver, opts ...Option) (http.Handler, error) {
 	if d == nil {
 		return nil, errors.New("console: the driver must not be nil")
 	}
-	if _, ok := driver.As[driver.Lister](d); !ok {
-		return nil, errors.New("console: the " + d.Capabilities().Name + " driver cannot list records")
+	store := level.Of(d)
+	if err := store.Require(level.Inspector | level.Lister | level.Resolver | level.Correct); err != nil {
+		return nil, fmt.Errorf("console: %w", err)
 	}
 	h := &handler{logger: slog.Default()}
 	for _, option := range opts {
@@ -97,6 +100,6 @@ func New(d driver.Driver, opts ...Option) (http.Handler, error) {
 			return nil, err
 		}
 	}
-	h.store = admin.New(d, admin.LogTo(h.logger))
+	h.store = admin.New(store, admin.LogTo(h.logger))
 	return http.NewCrossOriginProtection().Handler(h), nil
 }

@@ -40,6 +40,8 @@ type changeForm struct {
 	Override               bool   // the user insists on an outcome that looks wrong
 	SkipSteps              bool   // the user insists on ending a call whose step can be settled
 	Unsent                 bool   // the confirmed change is to the only copy of a job; see [admin.Record.OnlyCopy]
+
+	isStepDraft bool // see draftFor
 }
 
 func readForm(r *http.Request) changeForm {
@@ -66,6 +68,20 @@ func (f changeForm) seen() admin.Record {
 // IsForStep reports whether the form records a step's outcome instead of changing the call.
 func (f changeForm) IsForStep() bool {
 	return f.Action == actionStepSucceeded || f.Action == actionStepFailed
+}
+
+// HasStepText reports whether the form's texts belong in the fields for a step.
+func (f changeForm) HasStepText() bool { return f.IsForStep() || f.isStepDraft }
+
+// draftFor returns what the user needn't type again although the record changed. They have to choose again, and
+// check again. A call with a lookup changes by itself, whereas for any other, someone else may have decided.
+func (f changeForm) draftFor(r *admin.Record) changeForm {
+	if !r.HasLookup {
+		return changeForm{Why: f.Why}
+	}
+	return changeForm{
+		Why: f.Why, Result: f.Result, Failure: f.Failure, ErrorName: f.ErrorName, ErrorFields: f.ErrorFields, Step: f.Step, isStepDraft: f.IsForStep(),
+	}
 }
 
 func (f changeForm) hasFinding() bool {

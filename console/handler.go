@@ -134,7 +134,7 @@ func (h *handler) errorPage(ctx context.Context, err error) response {
 	case errors.Is(err, admin.ErrNotFound):
 		return messagePage(http.StatusNotFound, "Record not found",
 			"The function may still have run. Check the key and scopes, or whether the record expired or was deleted.")
-	case errors.Is(err, admin.ErrUnsupported):
+	case errors.Is(err, errors.ErrUnsupported):
 		return messagePage(http.StatusNotImplemented, "Not supported by this store", errorSentence(err))
 	case ctx.Err() == nil:
 		h.logger.ErrorContext(ctx, "idem: console failed to read or change a record", "error", err)

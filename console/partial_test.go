@@ -19,6 +19,8 @@ import (
 // has.
 type longerThanAScan struct{ driver.Driver }
 
+func (l longerThanAScan) Unwrap() driver.Driver { return withoutTraits(l.Driver) }
+
 func (l longerThanAScan) List(ctx context.Context, p driver.ListParams) (driver.ListResult, error) {
 	if p.After != "" {
 		return large(l).List(ctx, p)
@@ -55,7 +57,7 @@ func TestCountOfUnknownOutcomesIsExactIfTheServerCanSearchForThem(t *testing.T) 
 		op, d := payments(t)
 		lose(t, op, "pay-1")
 		pay(t, op, "pay-2", nil)
-		s := openInProcess(t, filtering{longerThanAScan{d}, traits.Hold(traits.Traits{IndexesUnknown: true})})
+		s := openInProcess(t, filtering{longerThanAScan{d}, traits.NewHolder(traits.Traits{IndexesUnknown: true})})
 		s.get("").want(t, map[string]bool{">2 unknown<": true, ">at least 1 succeeded<": true})
 	})
 }

@@ -75,7 +75,7 @@ func TestManyErrorsAreAllCountedAndCanBeChosenTogetherFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := stores.Memory(t)
 		op := stores.Operation(t, "payments", store, idem.AtLeastOnce)
-		fail := func(_ context.Context, key string) error { return errors.New("request " + key) }
+		fail := func(_ context.Context, key string) error { return errors.New("request R" + key) }
 		pay, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(ctx context.Context, key string) (bool, error) {
 			return false, fail(ctx, key)
 		}, idem.UntilDone())

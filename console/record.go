@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"time"
 
@@ -17,15 +16,14 @@ const lookupTimeout = 2 * time.Second
 
 // recordData contains the data for a record's page.
 type recordData struct {
-	Record   admin.Record
-	Now      time.Time
-	Results  bool
-	Corrects bool   // see [admin.Store.Corrects]
-	User     string // empty if the user may not change the record, in which case Refusal explains why
-	Refusal  string
-	Done     string     // the message after a change
-	Form     changeForm // the form that the user just submitted
-	Problem  string     // why the form was not accepted
+	Record  admin.Record
+	Now     time.Time
+	Results bool
+	User    string // empty if the user may not change the record, in which case Refusal explains why
+	Refusal string
+	Done    string     // the message after a change
+	Form    changeForm // the form that the user just submitted
+	Problem string     // why the form was not accepted
 
 	Address    string   // see addressOf
 	HasChanged bool     // Problem says how the record changed since the user saw it
@@ -41,7 +39,7 @@ type recordData struct {
 
 // IsSaga reports whether the page offers to continue the call, instead of asking whether it ran.
 func (d recordData) IsSaga() bool {
-	return d.Record.Status != admin.Waiting && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
+	return !d.Record.IsWaitingJob() && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
 }
 
 // IsSettled reports whether the call can continue without a finding; see [admin.Record.CheckSettled].
@@ -53,6 +51,12 @@ func (d recordData) IsSettled() bool {
 // its last step, the page offers to continue it instead.
 func (d recordData) OffersRunNow() bool {
 	return d.Record.CanRunNow() && !d.IsSettled()
+}
+
+// OffersNotRun reports whether the page of a saga offers to continue it, or to find that no other step took effect.
+// A call that Resume is working on needs neither, unless its outcome is unknown or an open step holds it back.
+func (d recordData) OffersNotRun() bool {
+	return !d.OffersRunNow() || d.Record.Status == admin.Unknown || d.Record.HeldBack != nil
 }
 
 // StepToSettle names the step whose outcome the user can record or correct, or returns "".
@@ -82,7 +86,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 		return response{}, err
 	}
 	page := recordData{
-		Record: record, Now: time.Now(), Results: h.showResults, Corrects: h.store.Corrects(), Form: f,
+		Record: record, Now: time.Now(), Results: h.showResults, Form: f,
 		Done: doneMessage(query, &record), OffersSkip: f.SkipSteps || skipsSteps(problem),
 		OffersOverride: f.Override || isOverridable(problem) && !skipsSteps(problem),
 	}
@@ -99,7 +103,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 	// The page's forms are for the record as it is now, so an earlier decision must not carry over.
 	res := response{template: "record", title: admin.PrintableName(record.Key), address: addressOf(&record, query)}
 	if change := changeSinceSeen(&record, f, query); change != nil {
-		page.Form, page.OffersOverride, page.OffersSkip, page.HasChanged = changeForm{Why: f.Why}, false, false, true
+		page.Form, page.OffersOverride, page.OffersSkip, page.HasChanged = f.draftFor(&record), false, false, true
 		page.Problem = errorSentence(change)
 		if r.Method == http.MethodPost {
 			page.Problem = "Nothing was changed. " + page.Problem
@@ -109,7 +113,7 @@ func (h *handler) showRecord(r *http.Request, f changeForm, problem error) (resp
 		}
 	}
 
-	if err := h.findInterruptedSteps(r.Context(), &page, query.Has("steps") || f.IsForStep()); err != nil {
+	if err := h.findInterruptedSteps(r.Context(), &page, query.Has("steps") || f.IsForStep() || skipsSteps(problem)); err != nil {
 		return response{}, err
 	}
 	if page.User != "" && h.showResults {
@@ -124,18 +128,25 @@ func (h *handler) findInterruptedSteps(ctx context.Context, page *recordData, is
 	if !page.Record.Status.Open() || !isRequested && !page.Record.MayBeSaga() {
 		return nil
 	}
-	if !isRequested {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, lookupTimeout)
+	search := func(find func(context.Context, *admin.Record) ([]string, error)) ([]string, error) {
+		if isRequested {
+			return find(ctx, &page.Record)
+		}
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
+		return find(ctx, &page.Record)
 	}
 
-	page.Interrupted, err = h.store.InterruptedSteps(ctx, &page.Record)
+	page.Interrupted, err = search(h.store.InterruptedSteps)
 	page.SearchedSteps = err == nil
-	if !isRequested || errors.Is(err, admin.ErrUnsupported) {
+	switch {
+	case err == nil:
 		return nil
+	case isRequested:
+		return err
 	}
-	return err
+	page.Interrupted, _ = search(h.store.BegunSteps) // a submitted form is checked in full
+	return nil
 }
 
 // findSamples ignores errors, because the page is useful without a sample, and a submitted form is

@@ -43,7 +43,8 @@ func changeSinceSeen(now *admin.Record, f changeForm, query url.Values) error {
 // checkFence has the user enter the fence of a call with a lookup. The form's own fence won't do, because
 // they may have loaded the page after they asked the provider.
 func (f changeForm) checkFence(now *admin.Record) error {
-	if !f.hasFinding() {
+	// Continuing requires that nothing ran since the step was recorded, which took the fence.
+	if !f.hasFinding() || f.Action == actionContinue {
 		return nil
 	}
 	err := now.CheckFenceGiven(f.CheckedFence)

@@ -41,6 +41,13 @@ func (h *handler) newStepKey(ctx context.Context, r *admin.Record, query url.Val
 		k.Warning = errorSentence(err) + " Enter the step that called StepKey, or select “outside its steps” if none did."
 		return k, nil
 	}
+	if err == nil {
+		_, err = h.store.CheckPurposeWasSent(ctx, []admin.Record{*r}, k.Purpose, steps)
+	}
+	if errors.Is(err, admin.ErrWrongPurpose) {
+		k.Warning = errorSentence(err) + " If your code also sends a key for this purpose, use idem show --purpose with --no-check."
+		return k, nil
+	}
 	k.Key = identity.DownstreamKey(r.Stored, k.Purpose, steps)
 	return k, err
 }

@@ -29,6 +29,8 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 		spans = append(spans, timelineSpan{Kind: kind, Text: fmt.Sprintf(format, formatDuration(d)), Width: 1 + math.Log1p(d.Seconds())})
 	}
 	switch {
+	case r.WasLookingUp():
+		add("since", "began %s ago, still unknown", now.Sub(r.Began))
 	case !r.CompletedAt.IsZero():
 		// This isn't always how long the function ran, because an operator or Resume may end the
 		// call days later.
@@ -41,6 +43,8 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	case r.Status == admin.Running:
 		add("run", "running for %s", now.Sub(r.ClaimedAt))
 		add("left", "lease expires in %s", r.LeaseLeft)
+	case r.Wait != nil:
+		add("since", "waiting for %s", now.Sub(r.Wait.Since))
 	case r.Status == admin.Waiting && r.Call != nil:
 		add("since", "waiting for %s", now.Sub(r.Call.StoredAt))
 	default:

@@ -20,9 +20,6 @@ const BegunStepLife = 30 * 24 * time.Hour
 //   - Otherwise, it links a step to its key before it reports a claim with [ClaimParams.Step] as granted,
 //     and remembers whether all of the generation's claims had [ClaimParams.KeepBegunSteps]. From its
 //     first claim, such a step may reserve its key as a finished step does.
-//
-// If a driver doesn't implement BegunStepKeeper, the engine lists the records of a whole scope instead,
-// and each step with a lookup stores a second record.
 type BegunStepKeeper interface {
 	// BegunSteps returns the records of an open generation's steps, whether or not they finished, in any
 	// order. It changes nothing.

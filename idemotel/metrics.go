@@ -18,6 +18,7 @@ const (
 	outcomeKey      = textKey("idem.outcome")
 	noticeKey       = textKey("idem.notice")
 	functionKey     = textKey("idem.function")
+	isJobKey        = attribute.Key("idem.job")
 	storeKey        = textKey("idem.store")
 	storeRequestKey = textKey("idem.request")
 

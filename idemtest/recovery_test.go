@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/idem-go/idem"
-	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -61,9 +60,10 @@ func TestJobIsResumedAfterResumeDiesBeforeItsClaim(t *testing.T) {
 func TestProcessCannotResumeIfItsStoreCannot(t *testing.T) {
 	t.Parallel()
 	w := new(config).newWorld(opaque{plainMemory(t)}, faultSchedule{})
-	if _, resumes := driver.As[driver.Resumer](w.newProcess().Store()); resumes {
-		t.Error("got a driver.Resumer, want none")
-	}
+	op, err := idem.New("events", w.newProcess().Store(), idem.AtLeastOnce)
+	testenv.Must(t, err)
+	_, err = idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(context.Context, string) error { return nil })
+	testenv.WantMessage(t, err, "driver.Resumer", "driver.Resolver", "idemtest.opaque")
 }
 
 func TestTransientErrorOfAnEffectIsNoDifferingReplay(t *testing.T) {

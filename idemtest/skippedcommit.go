@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/protocol/steprecord"
 )
 
@@ -36,7 +36,7 @@ func (p *Process) noteCompletion(params driver.CompleteParams) {
 					w.committedSteps[i].skipped = !slices.ContainsFunc(claims, s.isReachedBy)
 				}
 			}
-		case owner.IsTxStep(claims[0].Owner) && !steprecord.IsListedAsFailed(params.Step.Name):
+		case callstate.ParseOwner(claims[0].Owner).Role == callstate.TxStep && !steprecord.IsListedAsFailed(params.Step.Name):
 			w.committedSteps = append(w.committedSteps, committedStep{key: params.Key, call: params.Step.Key})
 		}
 	})

@@ -87,7 +87,7 @@ func TestFailingTestSavesNothing(t *testing.T) {
 
 	dir := t.TempDir()
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=mistake"), "charge happened 2 times")
-	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=opaque store"), "implement driver.Inspector")
+	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=opaque store"), "Unwrap() driver.Driver")
 	wantReport(t, runChild(t, dir, wholeTest, withSave, "IDEM_TEST_CHANGE=own assertion"), "nothing was saved")
 	wantFiles(t, dir, 0)
 }

@@ -29,6 +29,23 @@ func ownRow() (insert, load body, emptyTable Option) {
 	return insert, load, beforeEachRun(func() { missing = errors.New("no rows") })
 }
 
+// rowWithRandomID is like ownRow, but no later run can write the same row again.
+func rowWithRandomID() (insertAndLoad body, emptyTable Option) {
+	var stored string
+	return func(*Process) func(context.Context) (string, error) {
+		return func(ctx context.Context) (string, error) {
+			id, err := idem.Step(ctx, "insert", func(context.Context) (string, error) {
+				stored = rand.Text()
+				return stored, nil
+			})
+			if err == nil && id != stored {
+				err = errors.New("no rows")
+			}
+			return "", err
+		}
+	}, beforeEachRun(func() { stored = "" })
+}
+
 func stepReturning[T any](result T) body {
 	return func(*Process) func(context.Context) (string, error) {
 		return func(ctx context.Context) (string, error) {
@@ -60,10 +77,10 @@ func TestUncheckedRenameIsListedBeforeAndDuringTheSave(t *testing.T) {
 		"field map[string]int.Cents": {stepReturning(map[string]int{"Cents": 5}), stepReturning(map[string]int{"Total": 5})},
 	} {
 		dir := t.TempDir()
-		insert, load, emptyTable := ownRow()
-		wantReport(t, saveVersion(t, dir, running(insert, load, change.old), emptyTable))
+		insertAndLoad, emptyTable := rowWithRandomID()
+		wantReport(t, saveVersion(t, dir, running(insertAndLoad, change.old), emptyTable))
 
-		renamed := running(insert, load, change.renamed)
+		renamed := running(insertAndLoad, change.renamed)
 		wantReport(t, checkVersions(t, dir, renamed, emptyTable), "IDEMTEST_SAVE=1 and -v", oldName, "instead of saving")
 		wantReport(t, warningsOfSave(t, dir, renamed, emptyTable), oldName, "delete the new file")
 	}
@@ -72,9 +89,9 @@ func TestUncheckedRenameIsListedBeforeAndDuringTheSave(t *testing.T) {
 func TestRenameIsListedIfOnlyTheNewCodeReadsRows(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	insert, load, emptyTable := ownRow()
-	wantReport(t, saveVersion(t, dir, running(insert, stepReturning(bill{500, 1})), emptyTable))
-	wantReport(t, checkVersions(t, dir, running(insert, load, stepReturning(invoice{500, 1})), emptyTable), "whether you renamed", billName)
+	insertAndLoad, emptyTable := rowWithRandomID()
+	wantReport(t, saveVersion(t, dir, running(inStep("insert", withoutEffect), stepReturning(bill{500, 1})), emptyTable))
+	wantReport(t, checkVersions(t, dir, running(insertAndLoad, stepReturning(invoice{500, 1})), emptyTable), "whether you renamed", billName)
 }
 
 func TestRenameIsListedOnceForMergedBranches(t *testing.T) {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -71,7 +72,11 @@ func printErrorTable(out io.Writer, calls admin.FailedCalls, header table.Row, c
 	t := newTable(out)
 	t.AppendHeader(append(header, "error"))
 	for _, group := range groups[:min(len(groups), maxErrorsShown)] {
-		t.AppendRow(append(columns(group), fmt.Sprintf("%.*s", maxErrorLength, group.Oldest().Error)))
+		text := fmt.Sprintf("%.*s", maxErrorLength, group.Oldest().Error)
+		if situation := group.Oldest().Situation; situation != "" {
+			text = strings.TrimSpace("(" + situation + ") " + text)
+		}
+		t.AppendRow(append(columns(group), text))
 	}
 	t.Render()
 	if more := len(groups) - maxErrorsShown; more > 0 {

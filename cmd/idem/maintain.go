@@ -15,6 +15,7 @@ import (
 	"github.com/idem-go/idem/cmd/idem/internal/stores"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/driverkit/level"
 )
 
 const dynamoDBTableGuide = "https://github.com/idem-go/idem/blob/main/docs/reference/stores.md#create-the-table"
@@ -97,7 +98,7 @@ func checkDynamoDBTable(cmd *cobra.Command, url string, printOnly bool) error {
 	}
 	defer func() { _ = store.Close() }()
 
-	verifier, _ := driver.As[driver.Verifier](store.Driver)
+	verifier := level.Of(store.Driver).Verifier
 	res, err := verifier.Verify(cmd.Context(), driver.VerifyParams{Guarantees: driver.GuaranteeSet(driver.AtLeastOnce)})
 	if err != nil {
 		return err

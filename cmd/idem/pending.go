@@ -31,6 +31,9 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 	if due > 0 {
 		_, _ = fmt.Fprintf(out, "Already due, and waiting only for Resume: %s.\n", humanize.Comma(int64(due)))
 	}
+	if warning := chosen.EarlySearchWarning(); warning != "" {
+		_, _ = fmt.Fprintln(out, warning)
+	}
 	promise := " They'll run when Resume picks them up."
 	if warning := admin.OverdueWarning(chosen.Overdue()); warning != "" {
 		_, _ = fmt.Fprintln(out, warning)
@@ -73,17 +76,18 @@ func printPendingErrors(out io.Writer, calls admin.FailedCalls) {
 	})
 }
 
-// pendingJSON summarizes one function's unfinished calls.
+// pendingJSON summarizes one function's unfinished or waiting calls.
 type pendingJSON struct {
 	Operation string    `json:"operation"`
 	Function  string    `json:"function"`
 	Calls     int       `json:"calls"`
 	Since     time.Time `json:"since"` // when the oldest began
+	NextAsk   time.Time `json:"nextAsk,omitzero"`
 }
 
 func toPendingJSON(functions []*admin.PendingFunction) (all []pendingJSON) {
 	for _, f := range functions {
-		all = append(all, pendingJSON{Operation: f.Operation, Function: f.Name, Calls: f.Calls, Since: f.Since.UTC()})
+		all = append(all, pendingJSON{Operation: f.Operation, Function: f.Name, Calls: f.Calls, Since: f.Since.UTC(), NextAsk: f.NextAsk.UTC()})
 	}
 	return all
 }
@@ -96,9 +100,12 @@ func notePendingCalls(out io.Writer, page *admin.Page) {
 		if f.OldestIsOverdue {
 			_, _ = fmt.Fprintln(out, admin.WhyOldestIsOverdue)
 		}
-		if f.Name != "" {
-			_, _ = fmt.Fprintf(out, "To see their errors before you run them: idem retry --operation %s --function %s --why REASON\n",
-				shellQuote(f.Operation), shellQuote(f.Name))
-		}
+		noteRetryCommand(out, f, "To see their errors before you run them")
+	}
+}
+
+func noteRetryCommand(out io.Writer, f *admin.PendingFunction, purpose string) {
+	if f.Name != "" && !f.IsJob {
+		_, _ = fmt.Fprintf(out, "%s: idem retry --operation %s --function %s --why REASON\n", purpose, shellQuote(f.Operation), shellQuote(f.Name))
 	}
 }

@@ -78,8 +78,12 @@ func (c *resolveFlags) reviewKeys(cmd *cobra.Command, s *admin.Store, file keysF
 		problems lineProblems
 	)
 	seen := map[string]bool{}
+	lookalikes := file.findLookalikes(unknown)
 	for _, line := range file.lines {
 		listed, fence, err := line.selectWithFence(unknown)
+		if err == nil {
+			err = lookalikes.check(listed, fence)
+		}
 		if err != nil {
 			problems = append(problems, line.problem(err))
 			continue
@@ -145,8 +149,7 @@ func (l keyLine) selectFrom(unknownByID map[string][]*admin.Record) (*admin.Reco
 	}
 	switch len(matches) {
 	case 0:
-		return nil, fmt.Errorf("%w because no unknown outcome has this key; check it with idem show, and write only a key on each line, "+
-			"without a header or other columns", admin.ErrNotUnknown)
+		return nil, fmt.Errorf("%w because no unknown outcome has this key; %s", admin.ErrNotUnknown, l.adviceIfUnmatched())
 	case 1:
 		return slices.Collect(maps.Keys(matches))[0], nil
 	}

@@ -10,9 +10,10 @@ import (
 	"github.com/idem-go/idem/internal/format/identity"
 )
 
-const stepKeyHelp = `--purpose computes the key that Attempt.StepKey returns for that purpose. idem doesn't know what the function really
-sent, and a misspelled purpose or step also yields a key, which the provider has never seen. Check that at least some
-of the keys match the provider's before you record --not-run, or you may pay twice.
+const stepKeyHelp = `--purpose computes the key that Attempt.StepKey returns for that purpose. For a step with a lookup, that's
+its Provider.KeyPurpose. idem refuses a purpose if an UntilDone call's records show that it sent another key. Otherwise, it
+doesn't know what the function really sent, and a misspelled purpose or step also yields a key, which the provider has never
+seen. Check that at least some of the keys match the provider's before you record --not-run, or you may pay twice.
 
 Each step has its own keys, so for a call with steps, --purpose requires --step. If the function really obtained its
 key outside its steps, or from Attempt.DownstreamKey, pass --outside-steps instead.`
@@ -24,6 +25,8 @@ type stepKeyFlags struct {
 	purpose string
 	steps   []string
 	outside bool
+
+	unchecked bool
 }
 
 func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
@@ -32,6 +35,7 @@ func addStepKeyFlags(cmd *cobra.Command, purposeUsage string) *stepKeyFlags {
 	cmd.Flags().StringArrayVar(&f.steps, "step", nil,
 		"with --purpose, the step that called Attempt.StepKey; repeat it for nested steps, outermost first")
 	cmd.Flags().BoolVar(&f.outside, "outside-steps", false, "with --purpose, the function has steps, but called Attempt.StepKey outside them")
+	cmd.Flags().BoolVar(&f.unchecked, "no-check", false, "with --purpose, compute the key although the store knows only of others")
 	return f
 }
 
@@ -43,6 +47,8 @@ func (f *stepKeyFlags) check() error {
 	switch {
 	case len(f.steps) > 0 && !f.isRequested():
 		return errors.New("--step requires --purpose")
+	case f.unchecked && !f.isRequested():
+		return errors.New("--no-check requires --purpose")
 	case f.outside && (!f.isRequested() || len(f.steps) > 0):
 		return errors.New("--outside-steps requires --purpose, and can't be combined with --step")
 	}
@@ -57,13 +63,26 @@ func (f *stepKeyFlags) checkAgainst(s *admin.Store, calls ...admin.Record) error
 	if err := admin.CheckPurpose(f.purpose); err != nil { // a program may really use such a purpose
 		_, _ = fmt.Fprintf(f.cmd.ErrOrStderr(), "Warning: %v.\n", err)
 	}
-	if f.outside {
+	if !f.outside {
+		switch err := f.warn(s.CheckStepKeys(f.cmd.Context(), calls, f.steps)); {
+		case errors.Is(err, admin.ErrStepNeeded):
+			return fmt.Errorf("%w; add --step with the step that called StepKey, or --outside-steps if none did", err)
+		case err != nil:
+			return err
+		}
+	}
+	if f.unchecked {
 		return nil
 	}
-	warning, err := s.CheckStepKeys(f.cmd.Context(), calls, f.steps)
-	if errors.Is(err, admin.ErrStepNeeded) {
-		return fmt.Errorf("%w; add --step with the step that called StepKey, or --outside-steps if none did", err)
+	err := f.warn(s.CheckPurposeWasSent(f.cmd.Context(), calls, f.purpose, f.steps))
+	if errors.Is(err, admin.ErrWrongPurpose) {
+		return fmt.Errorf("%w; if your code also sends a key for this purpose, add --no-check", err)
 	}
+	return err
+}
+
+// warn prints the warning, if there is one, and returns err.
+func (f *stepKeyFlags) warn(warning string, err error) error {
 	if warning != "" {
 		_, _ = fmt.Fprintln(f.cmd.ErrOrStderr(), "Warning:", warning)
 	}

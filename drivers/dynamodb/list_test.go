@@ -6,7 +6,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 )
 
 func TestListLeavesOutOtherScopesAndExpiredRecords(t *testing.T) {
@@ -32,7 +32,7 @@ func TestListOfUnknownOutcomesReadsNoRecordThatCannotBeOne(t *testing.T) {
 	tab := newTable(t)
 	store := tab.open(t)
 	once, windowed, resumable := atMostOnceClaimOf("once"), claimOf("windowed"), claimOf("resumable")
-	windowed.Owner = owner.WithWindow("web-1", time.Hour)
+	windowed.Owner = callstate.Owner{Description: "web-1", Window: time.Hour}.String()
 	resumable.Input = []byte("input") // with a window, it could become unknown
 	claim(t, store, resumable)
 	for _, p := range []driver.ClaimParams{once, windowed} {

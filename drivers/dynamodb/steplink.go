@@ -7,6 +7,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb"
 
+	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/record"
 )
 
@@ -20,6 +21,15 @@ type stepLink struct {
 	revision   revision
 
 	reviewAt record.Time // when Purge checks whether the step is still needed; 0 once the step has a TTL
+}
+
+func newStepLink(step driver.Key, of *driver.StepOf) stepLink {
+	return stepLink{
+		parent:     recordIDOf(of.Key),
+		generation: of.Generation,
+		step:       recordIDOf(step),
+		name:       of.Name[:min(len(of.Name), driver.MaxKeyPart)],
+	}
 }
 
 func (l *stepLink) primaryKey() primaryKey {

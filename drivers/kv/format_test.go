@@ -61,7 +61,7 @@ func TestRecordsOfVersion1Open(t *testing.T) {
 		t.Errorf("the unfinished keys are %q, want released and lapsed", got)
 	}
 	steps, err := s.Steps(t.Context(), driver.StepsParams{Key: claimOf("released").Key, Generation: fence})
-	if err != nil || !slices.Equal(steps.Steps, []driver.Step{{Name: "charge", CompletedAt: fixtureTime}}) {
+	if err != nil || len(steps.Steps) != 1 || steps.Steps[0].Name != "charge" || !steps.Steps[0].CompletedAt.Equal(fixtureTime) {
 		t.Errorf("the steps are %+v, %v; want charge", steps.Steps, err)
 	}
 

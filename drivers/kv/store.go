@@ -55,7 +55,7 @@ func New(backend Backend, opts ...Option) (*Store, error) {
 
 	s := &Store{config: c, backend: timeLimitedBackend{backend}}
 	s.sweeper.log = new(traits.Log)
-	s.traitsHolder = traits.Hold(traits.Traits{Log: s.sweeper.log})
+	s.traitsHolder = traits.NewHolder(traits.Traits{Log: s.sweeper.log})
 	s.sweeper.lastStart = s.now().Now
 	s.sweeper.scrubCursors = make(map[string]string)
 	return s, nil

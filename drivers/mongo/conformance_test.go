@@ -61,7 +61,7 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 		store, err := idemmongo.Open(tb.Context(), client.Database(db.Name()), idemmongo.WithCollection(collection))
 		testenv.Must(tb, err)
 		store.SetAhead(func() time.Duration { return time.Duration(h.ahead.Load()) })
-		if strings.HasSuffix(tb.Name(), "lease-begins-after-the-wait") {
+		if strings.Contains(tb.Name(), "lease-begins-after-the-wait") { // a later attempt has a suffix
 			store.SetLongWait(0) // on a slow machine, the claim of this case may arrive just before the wait ends
 		}
 		handles.Store(store, h)

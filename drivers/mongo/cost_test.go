@@ -27,6 +27,7 @@ type work struct {
 func (a *app) profile(f func()) (all []work) {
 	a.t.Helper()
 	ctx := a.t.Context()
+	a.store.IgnoreSlowness()
 	testenv.Must(a.t, a.db.RunCommand(ctx, bson.M{"profile": 2}).Err())
 	f()
 	testenv.Must(a.t, a.db.RunCommand(ctx, bson.M{"profile": 0}).Err())
@@ -40,10 +41,9 @@ func (a *app) profile(f func()) (all []work) {
 	return all
 }
 
-func TestFirstCallWithALeaseTakesTwoRoundTripsAndAReplayOneWithoutAWrite(t *testing.T) {
+func TestFirstCallWithALeaseTakesThreeRoundTripsAndAReplayOneWithoutAWrite(t *testing.T) {
 	t.Parallel()
 	a := newApp(t, at(t, testenv.Mongo))
-	a.store.SetLongWait(time.Hour)
 	wantCommands := func(op idem.ExecuteOption, want ...string) {
 		t.Helper()
 		got := a.sentBy(func() { testenv.Must(t, call(t.Context(), "key", nothing, op)) })
@@ -52,11 +52,11 @@ func TestFirstCallWithALeaseTakesTwoRoundTripsAndAReplayOneWithoutAWrite(t *test
 		}
 	}
 
-	wantCommands(a.leased, "findAndModify", "findAndModify")
+	wantCommands(a.leased, "aggregate", "insert", "findAndModify")
 	wantCommands(a.exactly, "find", "findAndModify", "findAndModify", "commitTransaction")
 
 	for _, w := range a.profile(func() {
-		wantCommands(a.leased, "findAndModify")
+		wantCommands(a.leased, "aggregate")
 		wantCommands(a.exactly, "find")
 	}) {
 		if w.Modified+w.Upserted != 0 {

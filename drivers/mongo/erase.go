@@ -25,7 +25,7 @@ const completionsPerEraseSweep = 50 // on average, one in this many completions 
 
 // eraseSteps deletes a key's finished steps, up to and including the given generation.
 func (q queryRunner) eraseSteps(ctx context.Context, k driver.Key, generation int64) error {
-	_, err := q.records.DeleteMany(ctx, bson.D{field(fieldStepOf, recordIDOf(k)), field("step.generation", doc("$lte", generation))})
+	_, err := q.write(ctx, deleteCommand(bson.D{field(fieldStepOf, recordIDOf(k)), field("step.generation", doc("$lte", generation))}))
 	return err
 }
 
@@ -51,21 +51,26 @@ func (q queryRunner) eraseOutcomes(ctx context.Context, limit int) (erased int, 
 		}
 
 		planned := doc("$eq", bson.A{negatedTimeExpr("$" + fieldReviewAt), doc("$add", bson.A{doc("$toLong", "$"+fieldEnd), "$retention"})})
-		res, err := q.records.UpdateMany(ctx,
+		revision := newRevision()
+		res, err := q.write(ctx, updateManyCommand(
 			bson.D{
 				field(fieldID, doc("$in", ids)), field(fieldReviewAt, bson.D{field("$gte", -now), field("$lt", serverTime(0))}),
 				field(fieldState, driver.StateCompleted), field("layout", layoutVersion), field("$expr", planned),
 			},
 			bson.D{
-				field("$set", bson.D{field("outcome", []byte(erasedOutcome)), field(fieldRevision, newRevision())}),
+				field("$set", bson.D{field("outcome", []byte(erasedOutcome)), field(fieldRevision, revision)}),
 				field("$unset", doc(fieldReviewAt, "")),
-			})
+			}))
+		changed := res.matched()
+		if err == nil && !res.isCountComplete() {
+			changed, err = q.count(ctx, bson.D{field(fieldID, doc("$in", ids)), field(fieldRevision, revision)})
+		}
 		if err != nil {
 			return erased, err
 		}
-		erased += min(int(res.ModifiedCount), len(ids))
+		erased += min(changed, len(ids))
 
-		if int(res.ModifiedCount) < len(ids) {
+		if changed < len(ids) {
 			return erased, q.recomputeEraseTimes(ctx, ids)
 		}
 		if len(ids) < asked {

@@ -25,7 +25,8 @@ func TestCallSucceedsWithOneEffectWhicheverCommandIsCut(t *testing.T) {
 		guarantee idem.Guarantee
 		marker    string // a text that only this command contains
 	}{
-		{idem.AtMostOnce, "upsert"},
+		{idem.AtMostOnce, "$facet"},
+		{idem.AtMostOnce, "claimedAt"},
 		{idem.AtMostOnce, "outcome"},
 		{idem.ExactlyOnce, "singleBatch"},
 		{idem.ExactlyOnce, "upsert"},

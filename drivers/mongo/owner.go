@@ -76,14 +76,18 @@ func (q queryRunner) storeOutcome(ctx context.Context, p *driver.CompleteParams)
 		values = append(values, field("step", d.Step))
 	}
 
-	reply, err := q.findAndModify(ctx,
-		field("query", bson.D{field(fieldID, d.ID), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)}),
+	sent, err := q.write(ctx, findAndModifyCommand(
+		bson.D{field(fieldID, d.ID), field("token", p.Token[:]), field(fieldState, driver.StateClaimed)},
 		field("update", bson.A{
 			doc("$unset", bson.A{"input", "stepsKept", fieldDeleteAt, fieldResumeAt}),
 			doc("$replaceWith", q.mergeObjectsExpr(bson.A{rootDocumentExpr, doc("$literal", values), d.timeFieldExprs()})),
 		}),
 		field("fields", doc(fieldEnd, 1)),
-	)
+	))
+	reply := sent.document()
+	if reply == nil && err == nil && sent.unconfirmed {
+		reply = q.findCommitted(ctx, d.ID, d.Revision)
+	}
 	if reply == nil {
 		return res, false, err
 	}

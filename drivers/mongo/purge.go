@@ -89,7 +89,7 @@ func (q queryRunner) purgeSteps(ctx context.Context, limit int) (purged int, mor
 
 	if len(needed) > 0 {
 		later := bson.D{field(fieldReviewAt, needed[0].Now+serverTime(stepRecheckInterval.Milliseconds())), field(fieldRevision, newRevision())}
-		if _, err := q.records.UpdateMany(ctx, stillDueFilter(fieldReviewAt, needed), doc("$set", later)); err != nil {
+		if _, err := q.write(ctx, updateManyCommand(stillDueFilter(fieldReviewAt, needed), doc("$set", later))); err != nil {
 			return 0, false, err
 		}
 	}
@@ -161,20 +161,28 @@ func (q queryRunner) findDue(ctx context.Context, name string, limit int) (recor
 
 // stillDueFilter matches the given records, except any that were claimed since they were found.
 func stillDueFilter(name string, records []dueRecord) bson.D {
+	return bson.D{hasIDOf(records), field(name, doc("$lte", records[len(records)-1].At))}
+}
+
+func hasIDOf(records []dueRecord) bson.E {
 	ids := make([]recordID, len(records))
 	for i, d := range records {
 		ids[i] = d.ID
 	}
-	return bson.D{field(fieldID, doc("$in", ids)), field(name, doc("$lte", records[len(records)-1].At))}
+	return field(fieldID, doc("$in", ids))
 }
 
 func (q queryRunner) deleteDue(ctx context.Context, name string, records []dueRecord) (int, error) {
 	if len(records) == 0 {
 		return 0, nil
 	}
-	res, err := q.records.DeleteMany(ctx, stillDueFilter(name, records))
+	res, err := q.write(ctx, deleteCommand(stillDueFilter(name, records)))
 	if err != nil {
 		return 0, err
 	}
-	return min(int(res.DeletedCount), len(records)), nil // two shards can count a record whose chunk is moving
+	if res.isCountComplete() {
+		return min(res.matched(), len(records)), nil // two shards can count a record whose chunk is moving
+	}
+	left, err := q.count(ctx, bson.D{hasIDOf(records)})
+	return len(records) - left, err
 }

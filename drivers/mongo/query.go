@@ -16,16 +16,15 @@ import (
 )
 
 // The store makes its decisions in Go. It reads a record together with the server's clock, applies
-// a rule from package record, and replaces the record if its revision is unchanged. The two most
-// common changes, a key's first claim and a completion with an outcome, skip the read and take one
-// command each.
+// a rule from package record, and replaces the record if its revision is unchanged. A completion with
+// an outcome skips the read, and so does a key's first claim in a transaction.
 
 // queryRunner sends the commands for one driver call.
 type queryRunner struct {
 	*Store
 
-	hasCurrentDate bool   // see [serverInfo]
 	nowExpr        bson.D // the expression for the server's clock
+	beforeHeldWait func() // if not nil, called when a write may have to wait for a transaction
 }
 
 // withQueryRunner calls f outside any session that ctx carries, unless that comes from
@@ -62,7 +61,7 @@ func (s *Store) newQueryRunner(ctx context.Context) (queryRunner, error) {
 		s.serverInfo.Store(known)
 	}
 
-	q := queryRunner{Store: s, hasCurrentDate: known.hasCurrentDate, nowExpr: commandArrivalTimeExpr}
+	q := queryRunner{Store: s, nowExpr: commandArrivalTimeExpr}
 	if known.hasCurrentDate {
 		q.nowExpr = currentDateExpr
 	}
@@ -144,6 +143,11 @@ func (q queryRunner) find(ctx context.Context, filter bson.D, opts *options.Find
 	}
 }
 
+func (q queryRunner) count(ctx context.Context, filter bson.D) (int, error) {
+	n, err := q.records.CountDocuments(ctx, filter)
+	return int(n), err
+}
+
 // updateRecord reads a key's record and writes it back if the rule changed it. It starts over if
 // another call wrote the record in between.
 //
@@ -153,12 +157,18 @@ func (q queryRunner) find(ctx context.Context, filter bson.D, opts *options.Find
 // the journal.
 func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule func(e *recordSnapshot) (record.Result[A], error)) (A, error) {
 	var none A
+	var sent replacement
+	var sentAnswer A
 	for from := q.records; ; from = q.linearizableRecords {
 		e, err := q.readSnapshot(ctx, from, k)
 		if err != nil {
 			return none, err
 		}
+		if sent.isIn(e) {
+			return sentAnswer, nil
+		}
 
+		e.mayFollowOwnWrite = sent.unconfirmed && e.revision != sent.over
 		res, refusal := rule(e)
 		if !res.Changed {
 			if from == q.linearizableRecords {
@@ -167,49 +177,50 @@ func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule 
 			continue
 		}
 
-		replaced, err := q.replace(ctx, e, &res.Record)
-		if err != nil {
+		if sent, err = q.replace(ctx, e, &res.Record); err != nil {
 			return none, err
 		}
-		if replaced {
+		if sent.written || sent.unconfirmed && q.findCommitted(ctx, e.id, sent.revision) != nil {
 			return res.Answer, nil
 		}
+		sentAnswer = res.Answer
 	}
 }
 
-// replace writes the record r, unless the document was written or deleted since the snapshot e was
-// read.
-func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (bool, error) {
-	unchanged := bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}
-	res, err := q.records.ReplaceOne(ctx, unchanged, e.encode(r))
-	if err != nil {
-		return false, err
-	}
-	return res.MatchedCount == 1, nil
+// findCommitted returns a record's end field if a majority has the given revision, or nil if it can't tell.
+// Unlike a linearizable read, it doesn't wait for the majority again.
+func (q queryRunner) findCommitted(ctx context.Context, id recordID, revision int64) bson.Raw {
+	filter := bson.D{field(fieldID, id), field(fieldRevision, revision)}
+	found, _ := q.records.FindOne(ctx, filter, options.FindOne().SetProjection(doc(fieldEnd, 1))).Raw()
+	return found
 }
 
-// findAndModify runs the command of the same name and returns the updated document, or nil if none
-// matched. The change must be safe to repeat. It avoids the client's retryable writes, because they
-// store a copy of each document, and their second attempt ignores the projection.
-func (q queryRunner) findAndModify(ctx context.Context, arguments ...bson.E) (bson.Raw, error) {
-	command := append(bson.D{field("findAndModify", q.records.Name()), field("new", true)}, arguments...)
-	outsideSession := mongo.SessionFromContext(ctx) == nil
-	if outsideSession {
-		command = append(command, field("writeConcern", doc("w", majorityConcern)))
+// replacement is the result of [queryRunner.replace].
+type replacement struct {
+	revision, over int64 // of the new document, and of the one that it replaces
+
+	written     bool
+	unconfirmed bool      // even if written is false, an earlier attempt may have succeeded
+	madeAt      time.Time // see [writeResult]
+}
+
+// isIn reports whether a later snapshot shows that the replacement was written after all.
+func (r replacement) isIn(e *recordSnapshot) bool { return r.revision != 0 && e.revision == r.revision }
+
+// replace writes the record r, unless the document was created, written, or deleted since the
+// snapshot e was read, or a transaction holds it. In those cases, the caller should read it again.
+func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.Record) (replacement, error) {
+	d := e.encode(r)
+	command := insertCommand(d)
+	if e.revision != 0 {
+		command = updateOneCommand(bson.D{field(fieldID, e.id), field(fieldRevision, e.revision)}, d)
 	}
 
-	for try := 1; ; try++ {
-		reply, err := q.records.Database().RunCommand(ctx, command).Raw()
-		if err == nil {
-			document, _ := reply.Lookup("value").DocumentOK()
-			return document, nil
-		}
-
-		q.forgetServerIfDowngraded(err)
-		if !outsideSession || !isInterruption(err) && !mongo.IsDuplicateKeyError(err) || !waitBeforeRetry(ctx, try) {
-			return nil, err
-		}
+	res, err := q.writeUnlessHeld(ctx, command)
+	if e.revision == 0 && isDuplicateID(err) {
+		err = nil
 	}
+	return replacement{revision: d.Revision, over: e.revision, written: res.matched() == 1, unconfirmed: res.unconfirmed, madeAt: res.madeAt}, err
 }
 
 // mergeObjectsExpr returns an expression that merges the parts into one document. The parts can use

@@ -85,6 +85,8 @@ type recordSnapshot struct {
 	revision int64
 	step     *step
 	reviewAt serverTime
+
+	mayFollowOwnWrite bool // this call may have changed the record before another one did
 }
 
 // newEmptySnapshot returns the snapshot for a key without a document. Its clock reads 0, so every

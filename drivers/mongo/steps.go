@@ -22,10 +22,10 @@ type step struct {
 // reserves the key for the current request, so a claim with a different fingerprint is refused.
 func (q queryRunner) markHasSteps(ctx context.Context, of *driver.StepOf) error {
 	const hasSteps = "hasSteps"
-	_, err := q.records.UpdateOne(ctx,
+	_, err := q.write(ctx, updateOneCommand(
 		bson.D{field(fieldID, recordIDOf(of.Key)), field(fieldGeneration, of.Generation), field(hasSteps, doc("$ne", true))},
 		doc("$set", bson.D{field(hasSteps, true), field(fieldRevision, newRevision())}),
-	)
+	))
 	return err
 }
 
@@ -40,7 +40,11 @@ func (s *Store) Steps(ctx context.Context, p driver.StepsParams) (driver.StepsRe
 				return res, err
 			}
 			_, name, _ := document.Lookup("step", "name").BinaryOK()
-			res.Steps = append(res.Steps, driver.Step{Name: string(name), CompletedAt: timeField(document, fieldEnd).Time()})
+			var id recordID
+			if err := document.Lookup(fieldID).Unmarshal(&id); err != nil {
+				return res, err
+			}
+			res.Steps = append(res.Steps, driver.Step{Name: string(name), CompletedAt: timeField(document, fieldEnd).Time(), Key: id.key()})
 		}
 		return res, nil
 	})

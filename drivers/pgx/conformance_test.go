@@ -150,6 +150,8 @@ func harness(t *testing.T, url string, clocks *storeclock.Clocks, open, openPeer
 	}
 	if clocks != nil {
 		h.Advance = clocks.Advance
+	} else {
+		h.KnownFailures = map[string]string{"lasting/outcomes": "TestConformance has the clock for it"}
 	}
 	return h
 }

@@ -103,6 +103,17 @@ var storeCalls = map[string]func(b *testStore, p driver.ClaimParams) storeCall{
 		b.completeAsExpired(p)
 		return callWith((*idemredis.Store).Purge, driver.PurgeParams{Limit: 1})
 	},
+	"an export": func(b *testStore, _ driver.ClaimParams) storeCall {
+		b.put(pendingPayment("pay-1")...)
+		b.put(pendingPayment(strings.Repeat("long", 100))...)
+		params := driver.ExportParams{KeySpace: "payments", Yield: func(driver.Entry) error { return nil }}
+		return func(ctx context.Context, s *idemredis.Store) error { return s.Export(ctx, params) }
+	},
+	"an import": func(*testStore, driver.ClaimParams) storeCall {
+		return func(ctx context.Context, s *idemredis.Store) error {
+			return s.Import(ctx, driver.ImportParams{Entries: pendingPayment("pay-1")})
+		}
+	},
 	"a record's format": func(_ *testStore, p driver.ClaimParams) storeCall {
 		return func(ctx context.Context, s *idemredis.Store) error {
 			return testenv.ErrorOf(traits.Of(s).FirstFormat.Recognizes(ctx, driver.Record{Key: p.Key, State: driver.StateReleased}))
@@ -112,12 +123,12 @@ var storeCalls = map[string]func(b *testStore, p driver.ClaimParams) storeCall{
 
 // failNth makes the nth command fail, and returns a function that returns that command, or "" if
 // there were too few. An index has many shards, of which only the first one's listings and counts
-// are included.
+// are included, and likewise only a scan's first page. MGET is left out, because GET replaces it.
 func (c *scriptedClient) failNth(n int) (failed func() string) {
 	var failedCommand string
 	c.intercept = func(command idemredis.Command) *idemredis.Reply {
 		text := strings.Join(command, " ")
-		if laterShardPattern.MatchString(text) {
+		if laterShardPattern.MatchString(text) || command[0] == "SCAN" && command[1] != "0" || command[0] == "MGET" {
 			return nil
 		}
 		n--

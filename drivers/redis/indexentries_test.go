@@ -302,7 +302,7 @@ func TestCallsSkipIndexesThatCannotListTheirKey(t *testing.T) {
 			claim := b.mustClaim(p, driver.DecisionClaimed)
 			b.mustComplete(p, "paid")
 			return callWith((*idemredis.Store).Resolve, driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: 1})
-		}, 2}, // the record and the list of steps
+		}, 3}, // the record, and then its two lists of steps
 		"erasing a missing key": {func(_ *testStore, p driver.ClaimParams) storeCall {
 			return callWith((*idemredis.Store).Resolve, driver.ResolveParams{Key: p.Key, Action: driver.ResolveErase, Format: 1})
 		}, 1},

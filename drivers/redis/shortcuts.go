@@ -2,8 +2,6 @@ package idemredis
 
 import (
 	"context"
-	"errors"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,7 +45,7 @@ func (s *Store) pipelinesAreFree() bool {
 // parseShortcutReply returns false unless the shortcut did its work. A timeout doesn't pause the
 // shortcuts, because an overloaded server needs them most.
 func (s *Store) parseShortcutReply(ctx context.Context, r Reply) (scriptReply, bool) {
-	timedOut := ctx.Err() != nil || errors.Is(r.Err, context.DeadlineExceeded) || errors.Is(r.Err, os.ErrDeadlineExceeded)
+	timedOut := ctx.Err() != nil || isTimeout(r.Err)
 	if r.Err != nil && !timedOut {
 		s.shortcuts.failedAt.Store(time.Now().Unix())
 	}

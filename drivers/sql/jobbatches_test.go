@@ -503,7 +503,7 @@ func TestRetryThatLeavesItsBatchEarlyIgnoresWhatTheBatchRead(t *testing.T) {
 		s.dispatcher.batcher = newBatcher(&s.db, new(batch.Probe))
 
 		p := retryOfWaitingJob("order")
-		_, leave, err := s.dispatcher.retryInBatch(withinASecond(t), &p)
+		_, leave, err := s.dispatcher.resolveInBatch(withinASecond(t), &p)
 		leave()
 		wantExactly(t, err, context.DeadlineExceeded)
 	})

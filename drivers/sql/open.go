@@ -89,6 +89,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 		TenantRouting: s.db.tenantRouting, Log: s.db.log,
 	}
 	t.FirstFormat = firstFormatDetector{migrator: &s.migrator}
+	t.SharedPoll = &traits.SharedPoll{Store: s, IdleScopes: s.idleScopes}
 	t.JoinsOtherPool = &s.db.joinsOtherPool
 	t.JobSlots = s.db.sharedJobSlots()
 	if d.WhyNoExactlyOnce == "" {
@@ -97,8 +98,8 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	t.ExpectCrowd = func() { s.dispatcher.batcher.expectCrowd() }
 	t.BatchesRetries = func() bool { return s.dispatcher.batcher.rewrites != nil && s.db.tenantRouting.Fixed() }
 	t.BatchesStartOfJob = func(inputSize int) bool { return s.dispatcher.batcher.batchesStartOfJob(inputSize) }
-	s.traitsHolder = traits.Hold(t)
-	s.nativeHolder = nativesql.Hold(s.joinTx)
+	s.traitsHolder = traits.NewHolder(t)
+	s.nativeHolder = nativesql.NewHolder(s.joinTx)
 	s.migrator = migrator{db: &s.db}
 	// It's safe to ignore a failure here, because firstFormatDetector tries again when it needs to know.
 	_ = s.migrator.detectFirstFormat(ctx)

@@ -92,7 +92,8 @@ func TestTransferSurvivesEveryFault(t *testing.T) {
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, nil, nil, idemtest.After())
 		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/transfers", "k", "bob"))
-	}, d.emptied(), idemtest.WithLateRetry(lateRetry), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }))
+	}, d.emptied(), idemtest.WithLateRetry(lateRetry), idemtest.WithCheck(func(idemtest.End) error { return d.audit(t.Context(), 1, 0) }),
+		idemtest.WithEarlierVersions("testdata/transfer"))
 }
 
 func TestPayoutSurvivesEveryFault(t *testing.T) {
@@ -105,7 +106,7 @@ func TestPayoutSurvivesEveryFault(t *testing.T) {
 			return err
 		}, payment, idemtest.After("payment"))
 		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
-	}, d.emptied(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
+	}, d.emptied(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()), idemtest.WithEarlierVersions("testdata/payout"))
 }
 
 func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
@@ -114,5 +115,6 @@ func TestDeclinedPayoutGivesTheMoneyBackDespiteEveryFault(t *testing.T) {
 	idemtest.Explore(t, func(p *idemtest.Process) idemtest.Call {
 		b := simulated(p, func(context.Context, string, order) error { return errDeclined }, nil)
 		return idemtest.HTTP(must(b.routes(nil)), request(t.Context(), testenv.Nobody+"/payouts", "k", "DE02"))
-	}, d.emptied(), idemtest.WantFailure(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()))
+	}, d.emptied(), idemtest.WantFailure(), idemtest.WithLateRetry(lateRetry), d.payoutsMatchPayments(t.Context()),
+		idemtest.WithEarlierVersions("testdata/declined"))
 }

@@ -1,6 +1,6 @@
 // Command bank is a service built on gin, pgxpool, and sqlc. It records each transfer once, pays
 // out through a provider, publishes both to a Redis stream, and caches balances. See
-// docs/how-to/run-jobs.md and docs/how-to/use-steps-and-jobs.md.
+// docs/how-to/run-jobs.md and docs/how-to/build-a-saga.md.
 //
 //	DATABASE_URL=postgres://localhost/bank REDIS_URL=redis://localhost PROVIDER_URL=http://localhost:9000 go run .
 //	curl -u ada:demo -H 'Idempotency-Key: rent-1' --json '{"to": "bob", "cents": 500}' localhost:8080/transfers

@@ -11,7 +11,7 @@ import (
 // providerClient is what the shop needs from your provider's client.
 type providerClient interface {
 	// Charge sends key as the idempotency key, and stores it in the charge's metadata. It returns ErrDeclined
-	// for a decline, and another error while a payment is still processing.
+	// for a decline, and an *idem.Waiting while a payment is still processing.
 	Charge(ctx context.Context, key string, order Order) (Receipt, error)
 	// Find searches that metadata, and reports a charge as Charge does. It returns false and no error only
 	// if a search succeeded and found nothing.

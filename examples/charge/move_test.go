@@ -17,6 +17,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -144,7 +145,8 @@ type move struct {
 func inMove(t *testing.T, hasJob bool, test func(*move)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		m, store := &move{t: t, db: bubbledb.New(t), bank: newBank()}, stores.Memory(t)
+		m := &move{t: t, db: bubbledb.New(t), bank: newBank()}
+		store := must(idemsql.Open(t.Context(), m.db))
 		must(m.db.ExecContext(t.Context(), schema))
 		m.before = releaseBeforeTheMove(t, &shop{db: m.db, client: m.bank}, store, hasJob)
 		m.after = releaseWithBothRecipes(t, &shop{db: m.db, client: m.bank}, store, hasJob)

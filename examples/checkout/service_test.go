@@ -25,7 +25,7 @@ func TestJobsKeepRunningWithoutTheInbox(t *testing.T) {
 	})
 }
 
-func TestPendingRefundIsRetriedOnlyEveryTenMinutes(t *testing.T) {
+func TestPendingRefundIsNotSentAgainAndIsFetchedOnlyAboutHourly(t *testing.T) {
 	t.Parallel()
 	withPaidOrder(t, func(f *stripeFixture) {
 		f.startRefund(slowRefund, 400)
@@ -35,22 +35,27 @@ func TestPendingRefundIsRetriedOnlyEveryTenMinutes(t *testing.T) {
 		for range 60 {
 			f.runRefundJobAfter(jobInterval)
 		}
-		provider.requests = 0
-		for range 30 {
+		provider.lookups = 0
+		for range 120 {
 			f.runRefundJobAfter(jobInterval)
 		}
-		if provider.requests < 1 || provider.requests > 3 {
-			f.t.Errorf("got %d requests in 30 minutes, want 1 to 3", provider.requests)
+		if provider.requests != 0 || provider.lookups < 2 || provider.lookups > 3 {
+			f.t.Errorf("got %d more requests, and %d lookups in two hours; want none, and 2 or 3", provider.requests, provider.lookups)
 		}
 	})
 }
 
 type countingRefunder struct {
 	refundProvider
-	requests int
+	requests, lookups int
 }
 
 func (c *countingRefunder) refund(ctx context.Context, key, charge string, cents int64) (string, error) {
 	c.requests++
 	return c.refundProvider.refund(ctx, key, charge, cents)
+}
+
+func (c *countingRefunder) findRefund(ctx context.Context, key, charge string, cents int64) (string, error) {
+	c.lookups++
+	return c.refundProvider.findRefund(ctx, key, charge, cents)
 }

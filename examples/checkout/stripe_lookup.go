@@ -8,11 +8,18 @@ import (
 	"time"
 
 	"github.com/stripe/stripe-go/v87"
+
+	"github.com/idem-go/idem"
 )
 
-// find is a findFunc, which searches for the metadata that charge sent. It declines a payment that
-// it can't find, instead of having it sent a day after the customer left.
+// find is a findFunc. Unless the payment is waiting, it searches for the metadata that charge sent. It
+// declines a payment that it can't find, instead of having it sent a day after the customer left.
 func (s stripeCharger) find(ctx context.Context, key string, cents int64) (string, bool, error) {
+	if waiting := idem.WaitingFor(ctx); waiting != "" {
+		id, err := s.followUp(ctx, waiting)
+		return id, true, err // with false, idem would believe a decline only after SearchLag
+	}
+
 	for {
 		id, err := s.findPayment(ctx, key, cents)
 		var refusal *stripe.Error

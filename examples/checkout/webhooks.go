@@ -101,11 +101,14 @@ func (w *webhooks) apply(ctx context.Context, e providerEvent) error {
 	}
 
 	// Without this, finish would only repeat the request, and a provider that replays a 500 would
-	// keep it pending for a day.
+	// keep it pending until its search has caught up.
 	if e.Succeeded {
-		if err := w.recordSuccess(ctx, request, e.ProviderID); err != nil {
-			return idem.Transient(err)
-		}
+		err = w.recordSuccess(ctx, request, e.ProviderID)
+	} else {
+		err = w.shop.payments.Wake(ctx, request.Purpose, request.Key) // or a long wait would last until the next lookup
+	}
+	if err != nil && !errors.Is(err, idem.ErrNoRecord) {
+		return idem.Transient(err)
 	}
 	storedID, err := w.finish(ctx, request)
 	if err != nil {

@@ -39,7 +39,7 @@ func TestOrderFollowsTheRules(t *testing.T) {
 		before, after int
 		opts          []idemtest.Option
 	}{
-		"paid":     {before: 2000, after: 1500},
+		"paid":     {before: 2000, after: 1500, opts: []idemtest.Option{idemtest.WithEarlierVersions("testdata/order")}},
 		"declined": {before: 100, after: 100, opts: []idemtest.Option{idemtest.WantFailure()}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/metrics
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
-	github.com/idem-go/idem/idemotel v0.0.0-20270109061833-11453bd3c1c4
+	github.com/idem-go/idem v0.0.0-20270109232357-0ccfd5ca815f
+	github.com/idem-go/idem/idemotel v0.0.0-20270109232357-0ccfd5ca815f
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0

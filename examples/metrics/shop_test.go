@@ -24,6 +24,9 @@ import (
 type shop struct {
 	metrics *program
 	stop    func()
+	store   driver.Driver
+	opts    []idem.OperationOption // for further operations
+	debits  *debits                // nil until a test starts them
 
 	order   func(context.Context, string) (string, error)
 	receipt func(context.Context, string) error
@@ -50,6 +53,7 @@ func startShop(t *testing.T, store driver.Driver, isDown *atomic.Bool, opts ...i
 	telemetry, err := export(s.metrics.registry)
 	noError(t, err)
 	opts = append(opts, idem.WithObserver(telemetry.Observer()), idem.WithLogger(slog.New(slog.DiscardHandler)))
+	s.store, s.opts, s.metrics.telemetry = store, opts, telemetry
 	orders, err := idem.New("orders", store, idem.AtLeastOnce, opts...)
 	noError(t, err)
 	s.gateway, err = idem.New("gateway", store, idem.AtLeastOnce, opts...)

@@ -73,7 +73,7 @@ func TestEachInvoiceIsPaidOrReleasedOnceAfterEveryFault(t *testing.T) {
 		p.Must(err)
 		p.Resume(op)
 		return idemtest.Func(func(ctx context.Context) ([]string, error) { return payAll(ctx, invoices) })
-	}, idemtest.WithLateRetry(72*time.Hour))
+	}, idemtest.WithLateRetry(72*time.Hour), idemtest.WithEarlierVersions("testdata/payall"))
 }
 
 // slowBank declines one invoice immediately, and takes a second to respond for the others. It loses
@@ -140,7 +140,7 @@ func TestDeclineNeitherCancelsNorHidesAnotherPayment(t *testing.T) {
 
 func TestGuideShowsTheTestedOptions(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../../docs/how-to/use-steps-and-jobs.md")
+	guide, err := os.ReadFile("../../docs/how-to/build-a-saga.md")
 	testenv.Must(t, err)
 	if options := "idem.WithRetention(30*24*time.Hour), idem.WithRerunWindow(23*time.Hour),"; !strings.Contains(string(guide), options) {
 		t.Errorf("the guide's operation doesn't have the tested options: %s", options)

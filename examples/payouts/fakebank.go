@@ -15,9 +15,10 @@ const samplePayouts = `INSERT INTO payouts (id, account, cents)
 
 var errNoReply = errors.New("the bank did not respond")
 
-// fakeBank stands in for your bank's client. It pays every request, except to the account "closed".
+// fakeBank stands in for your bank's client. It pays every request, except to the account "closed", which it
+// refuses, and the account "frozen", whose transfers come back.
 type fakeBank struct {
-	searchLag time.Duration
+	searchLag, transitTime time.Duration
 
 	mu        sync.Mutex
 	transfers []fakeTransfer
@@ -26,8 +27,18 @@ type fakeBank struct {
 type fakeTransfer struct {
 	Transfer
 
-	reference, account string
-	visibleAt          time.Time
+	reference, account   string
+	visibleAt, arrivesAt time.Time
+}
+
+func (t fakeTransfer) status() string {
+	switch {
+	case time.Now().Before(t.arrivesAt):
+		return "in_transit"
+	case t.account == "frozen":
+		return "returned"
+	}
+	return "paid"
 }
 
 func (b *fakeBank) Send(_ context.Context, reference string, payout Payout) (Transfer, error) {
@@ -37,9 +48,10 @@ func (b *fakeBank) Send(_ context.Context, reference string, payout Payout) (Tra
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	transfer := Transfer{ID: fmt.Sprint("tr_", len(b.transfers)+1)}
-	b.transfers = append(b.transfers, fakeTransfer{transfer, reference, payout.Account, time.Now().Add(b.searchLag)})
-	return transfer, nil
+	id, now := fmt.Sprint("tr_", len(b.transfers)+1), time.Now()
+	transfer := fakeTransfer{Transfer{id}, reference, payout.Account, now.Add(b.searchLag), now.Add(b.transitTime)}
+	b.transfers = append(b.transfers, transfer)
+	return transferOf(id, transfer.status())
 }
 
 func (b *fakeBank) Find(_ context.Context, reference string) (Transfer, bool, error) {
@@ -47,7 +59,8 @@ func (b *fakeBank) Find(_ context.Context, reference string) (Transfer, bool, er
 	defer b.mu.Unlock()
 	for _, transfer := range b.transfers {
 		if transfer.reference == reference && !time.Now().Before(transfer.visibleAt) {
-			return transfer.Transfer, true, nil
+			result, err := transferOf(transfer.ID, transfer.status())
+			return result, true, err
 		}
 	}
 	return Transfer{}, false, nil

@@ -13,9 +13,13 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/servers/bubblestore"
+	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
 const outage = 15 * time.Second
@@ -99,12 +103,18 @@ func wantSettled(t *testing.T, p *payer, b *troubledBank) {
 	if b.lostRequests == 0 || b.lostReplies == 0 {
 		t.Error("the outage must lose both requests and replies")
 	}
+	wantEachPaidOnce(t, p, b.fakeBank, b.sellers)
+}
 
+func wantEachPaidOnce(t *testing.T, p *payer, b *fakeBank, sellers int) {
+	t.Helper()
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	paid := map[string][]Transfer{}
 	for _, transfer := range b.transfers {
 		paid[transfer.account] = append(paid[transfer.account], transfer.Transfer)
 	}
-	for i := range b.sellers {
+	for i := range sellers {
 		transfers := paid[fmt.Sprint("seller-", i)]
 		result, err := p.payouts.ResultOf[Transfer](t.Context(), "pay out", fmt.Sprint("payout-", i))
 		if len(transfers) != 1 || err != nil || result != transfers[0] {
@@ -134,6 +144,25 @@ func (c *bankConnection) Send(ctx context.Context, reference string, payout Payo
 	return c.bankClient.Send(ctx, reference, payout)
 }
 
+// setUpApart is like setUp for a store that isn't in the same database as the payouts table.
+func setUpApart(t *testing.T, p *payer, store driver.Driver) {
+	t.Helper()
+	setUpOnTable(t, p)
+	p.payouts = stores.Operation(t, "payouts", store, idem.AtLeastOnce,
+		idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(23*time.Hour), idem.ReplayableSentinel("refused", ErrRefused))
+	var err error
+	p.pay, err = idem.Wrap(p.payouts, "pay out", idem.KeyOf(func(payout Payout) string { return payout.ID }), p.payOut,
+		idem.UntilDone(), idem.WithInputFingerprint("Account", "Cents"))
+	testenv.Must(t, err)
+}
+
+func setUpOnTable(t *testing.T, p *payer) {
+	t.Helper()
+	store, err := idemsql.Open(t.Context(), p.db)
+	testenv.Must(t, err)
+	testenv.Must(t, p.setUp(t.Context(), store))
+}
+
 func TestBatchIsPaidOnceThroughAnOutageAndAKill(t *testing.T) {
 	t.Parallel()
 	bubblestore.Each(t, func(t *testing.T, store *bubblestore.Store) {
@@ -148,8 +177,8 @@ func TestBatchIsPaidOnceThroughAnOutageAndAKill(t *testing.T) {
 			killedClient.isKilled.Store(true)
 		}
 		killed, restarted := &payer{db: db, client: killedClient}, &payer{db: db, client: b}
-		testenv.Must(t, killed.setUp(ctx, killedStore))
-		testenv.Must(t, restarted.setUp(ctx, store))
+		setUpApart(t, killed, killedStore)
+		setUpApart(t, restarted, store)
 
 		if err := killed.payAll(ctx); err == nil {
 			t.Error("the killed process began every payout")

@@ -12,7 +12,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
-	idemmemory "github.com/idem-go/idem/drivers/memory"
 	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/idemtest"
 )
@@ -49,18 +48,19 @@ func TestPayoutSurvivesEveryFault(t *testing.T) {
 
 	idemtest.Explore(t, build, withUnpaidRows(db), paidIfTransferred(db),
 		idemtest.WithFailureError(func(err error) bool { return errors.As(err, new(*idem.ReplayedError)) }),
-		idemtest.WithLateRetry(20*24*time.Hour))
+		idemtest.WithLateRetry(20*24*time.Hour),
+		idemtest.WithEarlierVersions("testdata/pay")) // created by IDEMTEST_SAVE=1 go test -v
 }
 
 // withUnpaidRows resets the table and the store before each schedule.
 func withUnpaidRows(db *sqlx.DB) idemtest.Option {
 	return idemtest.WithStore(func(tb testing.TB) driver.Driver {
 		tb.Helper()
-		db.MustExec("UPDATE payouts SET paid = NULL")
-		store, err := idemmemory.New()
+		store, err := idemsql.Open(tb.Context(), db)
 		if err != nil {
 			tb.Fatal(err)
 		}
+		db.MustExec("UPDATE payouts SET paid = NULL; DELETE FROM idem_records")
 		return store
 	})
 }

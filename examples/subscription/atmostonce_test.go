@@ -14,7 +14,7 @@ import (
 )
 
 // These tests check the service with the other way to send a mail, which
-// docs/how-to/call-a-provider.md shows.
+// docs/how-to/pay-without-untildone.md shows.
 
 var errNotSent = errors.New("the mail was certainly not sent")
 
@@ -34,7 +34,7 @@ func sendAtMostOnce(
 func TestGuideOnProvidersShowsThisFunction(t *testing.T) {
 	t.Parallel()
 	const begin = "func sendAtMostOnce("
-	_, code, _ := strings.Cut(string(must(os.ReadFile("../../docs/how-to/call-a-provider.md"))), begin)
+	_, code, _ := strings.Cut(string(must(os.ReadFile("../../docs/how-to/pay-without-untildone.md"))), begin)
 	code, _, _ = strings.Cut(code, "```")
 	if code == "" || !strings.Contains(string(must(os.ReadFile("atmostonce_test.go"))), begin+code) {
 		t.Errorf("the guide shows\n%s%s\nwant the function of this file", begin, code)

@@ -98,10 +98,7 @@ func startService(b *testing.B) string {
 // addresses.
 func startProxies(b *testing.B, service, store string) (gateway, bare string) {
 	b.Helper()
-	program := filepath.Join(b.TempDir(), "idem")
-	if out, err := exec.CommandContext(b.Context(), "go", "build", "-o", program, "github.com/idem-go/idem/cmd/idem").CombinedOutput(); err != nil {
-		b.Fatalf("%v: %s", err, out)
-	}
+	program := buildCommand(b)
 	gateway = testenv.Address(b)
 	serve := exec.CommandContext(b.Context(), program, "serve", "--upstream", service, "--listen", gateway,
 		"--admin", "127.0.0.1:0", "--guarantee", "at-least-once", "--principal", "none", "--key-host", "shop", "--store", store)
@@ -143,4 +140,14 @@ func payAt(b *testing.B, address, body string) func(context.Context) error {
 		time.Sleep(20 * time.Millisecond)
 	}
 	return pay
+}
+
+// buildCommand returns the path of a new build of the idem command.
+func buildCommand(b *testing.B) string {
+	b.Helper()
+	program := filepath.Join(b.TempDir(), "idem")
+	if out, err := exec.CommandContext(b.Context(), "go", "build", "-o", program, "github.com/idem-go/idem/cmd/idem").CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	return program
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-func TestLastReleaseReplaysAnOperatorsSentinelButOnlyTheMessageOfATypedDecline(t *testing.T) {
+func TestLastReleaseReplaysAnOperatorsDeclines(t *testing.T) {
 	t.Parallel()
 	const scenario = "declines from an operator"
-	want := report{Answer: "no, refused: true, closed: <nil>; no, refused: false, closed: <nil>"}
+	want := report{Answer: "no, refused: true, closed: <nil>; no, refused: false, closed: at ACME"}
 	allstores.Each(t, durableStores, func(t *testing.T, store testenv.Name) {
 		t.Helper()
 		place := newPlace(t, store)

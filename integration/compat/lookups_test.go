@@ -1,6 +1,7 @@
 package compat_test
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -8,34 +9,44 @@ import (
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 )
 
-// The release has no lookups and reads no notes, so it treats these calls like its own.
 func TestReleaseContinuesCallsWithNotes(t *testing.T) {
 	t.Parallel()
-	for scenario, want := range map[string]struct{ ofCheckout, ofRelease string }{
-		"step that noted its key": {"unknown", "paid"},
-		"call that noted its key": {"unknown", "failed"},
-		"lookup that timed out":   {"paid; needs a fence: true", "paid; needs a fence: false"},
-		"lookup after its window": {"unknown; marked: true", "unknown; marked: true"},
-		"lookup in a second run":  {"paid", "paid"},
-	} {
+	wantReleaseAnswers(t, "d3fb2c82", map[string]answers{
+		"step that noted its key": {ofCheckout: "unknown"},
+		"call that noted its key": {ofCheckout: "unknown"},
+		"lookup that timed out":   {ofCheckout: "paid; needs a fence: true"},
+		"lookup after its window": {ofCheckout: "unknown; marked: true"},
+		"lookup in a second run":  {ofCheckout: "paid"},
+	})
+}
+
+type answers struct {
+	ofCheckout string
+	ofRelease  string // if it differs
+}
+
+// wantReleaseAnswers has the release repeat each scenario that was recorded after a commit, without an effect.
+func wantReleaseAnswers(t *testing.T, after string, scenarios map[string]answers) {
+	t.Helper()
+	for scenario, want := range scenarios {
 		t.Run(scenario, func(t *testing.T) {
 			t.Parallel()
-			folder := "v2-after-d3fb2c82-" + strings.ReplaceAll(scenario, " ", "-")
+			folder := "v2-after-" + after + "-" + strings.ReplaceAll(scenario, " ", "-")
 			allstores.Each(t, storesWithFixtures(t, folder), func(t *testing.T, store testenv.Name) {
 				t.Helper()
 				f := readFixture(t, fixturePath(folder, store))
 				if got := f.Answers[scenario]; got != (report{Answer: want.ofCheckout}) {
 					t.Errorf("the fixture has %+v, want %q", got, want.ofCheckout)
 				}
-				if got := f.answersOf(t, lastRelease, store)[scenario]; got != (report{Answer: want.ofRelease}) {
-					t.Errorf("got %+v, want %q", got, want.ofRelease)
+				ofRelease := report{Answer: cmp.Or(want.ofRelease, want.ofCheckout)}
+				if got := f.answersOf(t, lastRelease, store)[scenario]; got != ofRelease {
+					t.Errorf("got %+v, want %+v", got, ofRelease)
 				}
 			})
 		})
 	}
 }
 
-// The release doesn't record the steps that it begins, whether it ran all of a call or only a part.
 func TestFailureDoesNotHideAStepThatTheReleaseBegan(t *testing.T) {
 	t.Parallel()
 	const scenario = "check before a charge"

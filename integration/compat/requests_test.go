@@ -35,19 +35,16 @@ func TestHonestRetryIsReplayedWhicheverVersionStoredItsFingerprint(t *testing.T)
 func TestTimeoutOrJobWithAPasswordNeverRunsTwiceDuringARollingDeployment(t *testing.T) {
 	t.Parallel()
 	const timeout, job = "timeout response", "job with a password"
-	for name, c := range map[string]struct {
-		first, retry *version
-		afterTimeout report
-	}{
-		"the release receives the request": {lastRelease, checkout, report{Answer: "504  receipt for order-7, first: true"}},
-		"the release receives the retry":   {checkout, lastRelease, refusedAsUnknown},
+	for name, c := range map[string]struct{ first, retry *version }{
+		"the release receives the request": {lastRelease, checkout},
+		"the release receives the retry":   {checkout, lastRelease},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			allstores.Each(t, durableStores, func(t *testing.T, store testenv.Name) {
 				t.Helper()
 				place := newPlace(t, store)
-				want := map[string]report{timeout: c.afterTimeout, job: {Answer: "<nil>; another job is a mismatch: true"}}
+				want := map[string]report{timeout: {Answer: "504  receipt for order-7, first: true"}, job: {Answer: "<nil>; another job is a mismatch: true"}}
 				call[map[string]report](t, c.first, "first", place, timeout, job)
 				if got := call[map[string]report](t, c.retry, "again", place, timeout, job); !maps.Equal(got, want) {
 					t.Errorf("got %+v, want %+v", got, want)

@@ -15,7 +15,7 @@ import (
 
 var (
 	// lastRelease is the only release that can run beside the checkout, so no other one is built.
-	lastRelease = &version{commit: "d3fb2c82"}
+	lastRelease = &version{commit: "3e2064cc"}
 	checkout    = &version{}
 )
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Backlog summarizes the idem.Later jobs that have no outcome yet, whether they're waiting or
-// running.
+// running. It leaves out those that wait for a provider.
 type Backlog struct {
 	Calls int
 	Since time.Time // when the oldest job was stored
@@ -19,7 +19,7 @@ type Backlog struct {
 // add counts the record if it is a job without an outcome, and reports whether it is the oldest job
 // so far.
 func (b *Backlog) add(r *driver.Record) (oldest bool) {
-	if !r.Unfinished && r.State != driver.StateClaimed || !isJobKey(r.Key) {
+	if !r.Unfinished && r.State != driver.StateClaimed || !isJobKey(r.Key) || waitsForProvider(r) {
 		return false
 	}
 	stored := time.UnixMicro(r.Generation)
@@ -54,7 +54,7 @@ func (all jobsByOperationAndName) of(job Name) *Function {
 }
 
 func (all jobsByOperationAndName) addIfWaiting(r *driver.Record, found *Record) {
-	if found.Function() == "" || found.Status != Waiting && found.Status != Running {
+	if found.Function() == "" || found.Status != Waiting && found.Status != Running || waitsForProvider(r) {
 		return
 	}
 	if f := all.of(found.Name); f.add(r) {

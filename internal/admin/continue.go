@@ -25,10 +25,7 @@ func (s *Store) checkSettled(ctx context.Context, r *Record) error {
 		return err
 	}
 	interrupted, err := s.InterruptedSteps(ctx, r)
-	switch {
-	case errors.Is(err, ErrUnsupported):
-		return fmt.Errorf("%w, because this driver can't show whether a step was interrupted", ErrUnsettled)
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	return r.CheckSettled(interrupted)

@@ -10,21 +10,28 @@ import (
 	"time"
 )
 
-// FailedCall is a dead letter or an unfinished call, as an operator sees it before a bulk retry.
+// FailedCall is a dead letter or a call that Resume is working on, as an operator sees it before a bulk retry.
 type FailedCall struct {
 	Record
 
-	Error    string    // the failure's message, or why it can't be shown
+	Error    string    // the failure's message, or why it can't be shown; a call's lacks its keys, and is empty for a healthy wait
 	FailedAt time.Time // by the store's clock; zero for an unfinished call without a stored error
 	Skip     string    // why a bulk retry leaves it alone, or "" if it doesn't or IsDue is true
 	IsDue    bool      // an operator already made this unfinished call due, so it waits only for Resume
+
+	// Situation says what a call waits for, or that its outcome is unknown. Unlike Error, it's idem's own text.
+	Situation string
+
+	message string // a call's error with its keys
 }
+
+func (c *FailedCall) cause() string { return c.Situation + c.Error }
 
 func (c *FailedCall) isRetryable() bool { return c.Skip == "" && !c.IsDue }
 
 // ErrorID identifies the error without revealing its message.
 func (c *FailedCall) ErrorID() string {
-	sum := sha256.Sum256([]byte(c.Error))
+	sum := sha256.Sum256([]byte(c.cause()))
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -45,7 +52,9 @@ func (all FailedCalls) Where(keep func(*FailedCall) bool) (kept FailedCalls) {
 func (all FailedCalls) Containing(text string) FailedCalls {
 	text = strings.ToLower(text)
 	return all.Where(func(c *FailedCall) bool {
-		return strings.Contains(strings.ToLower(c.Error), text) || strings.Contains(strings.ToLower(Printable(c.Error)), text)
+		return slices.ContainsFunc([]string{c.Error, Printable(c.Error), c.Situation, c.message}, func(shown string) bool {
+			return strings.Contains(strings.ToLower(shown), text)
+		})
 	})
 }
 
@@ -85,9 +94,14 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// ByError groups the calls by their error, the most common first.
+// ByError groups the calls by their situation and error, the most common first.
 func (all FailedCalls) ByError() []FailedCalls {
-	return all.groupBy(func(c *FailedCall) string { return c.Error })
+	return all.groupBy((*FailedCall).cause)
+}
+
+// BySituation is like [FailedCalls.ByError], but ignores the errors.
+func (all FailedCalls) BySituation() []FailedCalls {
+	return all.groupBy(func(c *FailedCall) string { return c.Situation })
 }
 
 // BySkip groups the calls by their Skip reason, the most common first.

@@ -10,6 +10,8 @@ import (
 // oneUnknown is a store that can only list its one record.
 type oneUnknown struct{ driver.Driver }
 
+func (oneUnknown) Capabilities() driver.Capabilities { return driver.Capabilities{} }
+
 func (oneUnknown) List(context.Context, driver.ListParams) (driver.ListResult, error) {
 	return driver.ListResult{Records: []driver.Record{{Key: driver.Key{Scope: "payments", ID: "k"}, State: driver.StateUncertain}}}, nil
 }

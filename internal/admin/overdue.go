@@ -22,6 +22,9 @@ const checksForOverdueCall = "Check that Resume is running and that a function s
 // WhyOldestIsOverdue lists the possible reasons for [PendingFunction.OldestIsOverdue].
 const WhyOldestIsOverdue = "The oldest is overdue. " + checksForOverdueCall
 
+// WhyAskIsOverdue lists the possible reasons for [PendingFunction.AskIsOverdue].
+const WhyAskIsOverdue = "Nothing is asking the provider. " + checksForOverdueCall
+
 // OverdueWarning explains that a bulk retry may not help if any of its calls are overdue. It returns ""
 // if none are.
 func OverdueWarning(overdue int) string {
@@ -40,14 +43,10 @@ func (all FailedCalls) Overdue() int { return len(all.Where((*FailedCall).CallIs
 
 // CheckOldestCalls sets each function's OldestIsOverdue, with one request for each.
 func (s *Store) CheckOldestCalls(ctx context.Context, functions []*PendingFunction) error {
-	inspector, ok := driver.As[driver.Inspector](s.driver)
-	if !ok {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	for _, f := range functions {
-		seen, err := inspector.Inspect(ctx, driver.InspectParams{Key: f.Oldest, Unfinished: true})
+		seen, err := s.driver.Inspector.Inspect(ctx, driver.InspectParams{Key: f.Oldest, Unfinished: true})
 		if err != nil {
 			return err
 		}
@@ -68,16 +67,17 @@ func (s *Store) addDueTimes(ctx context.Context, calls FailedCalls) error {
 				return err
 			}
 		}
-		calls[i].NextRun = dueAt[key]
+		if calls[i].NextRun = dueAt[key]; calls[i].Wait != nil { // it's due until Resume has seen its wait
+			calls[i].NextRun = calls[i].Wait.NextAsk
+		}
 	}
 	return nil
 }
 
 // forEachDueKey passes see the scope's jobs or calls that wait only for Resume. It may repeat some.
 func (s *Store) forEachDueKey(ctx context.Context, scope string, see func(*driver.UnfinishedKey)) error {
-	resumer, ok := driver.As[driver.Resumer](s.driver)
-	for p := (driver.UnfinishedParams{Scope: scope, Limit: scanPageSize}); ok; {
-		due, err := resumer.Unfinished(ctx, p)
+	for p := (driver.UnfinishedParams{Scope: scope, Limit: scanPageSize}); ; {
+		due, err := s.driver.Resumer.Unfinished(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,8 @@ func (s *Store) forEachDueKey(ctx context.Context, scope string, see func(*drive
 				p.From = k.DueAt
 			}
 		}
-		ok = len(due.Keys) == p.Limit && p.From.After(from)
+		if len(due.Keys) != p.Limit || !p.From.After(from) {
+			return nil
+		}
 	}
-	return nil
 }

@@ -16,6 +16,8 @@ type Overview struct {
 	Urgent    []Record                  // unknown first, then stuck and damaged; oldest first within each group
 	Running   []Record                  // oldest first
 	Pending   []*PendingFunction        // the resumable functions with unfinished calls, sorted by name
+	Waits     []*PendingFunction        // likewise for the calls and jobs that wait for a provider
+	Asking    []*PendingFunction        // likewise for the unknown outcomes that may still settle themselves
 	Backlog   Backlog
 	Functions []*Function // the job handlers with waiting jobs or dead letters, sorted by name
 	Scanned   int         // how many records were read, apart from those that the server searched for
@@ -24,10 +26,9 @@ type Overview struct {
 	Unknown     int            // the unknown outcomes in Urgent
 	DeadLetters map[string]int // by operation; Counts has an entry for each of those operations
 
-	unfinished []Record // oldest first
-
 	jobs    jobsByOperationAndName
 	pending pendingByOperationAndName
+	waits   pendingByOperationAndName
 	counted map[driver.Key]Status // the records that may be found twice, or turn out to be dead letters
 }
 
@@ -35,16 +36,13 @@ type Overview struct {
 // running. It reads roughly size records, or all of them if size is [ScanAll]. Beyond those, it has
 // the server search for the records without an outcome and for dead letters, as far as the server can.
 func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
-	l, err := driverAs[driver.Lister](s, "list")
-	if err != nil {
-		return Overview{}, err
-	}
 	o := Overview{
 		Counts: map[string]map[Status]int{}, DeadLetters: map[string]int{},
-		jobs: jobsByOperationAndName{}, pending: pendingByOperationAndName{}, counted: map[driver.Key]Status{},
+		jobs: jobsByOperationAndName{}, pending: pendingByOperationAndName{}, waits: pendingByOperationAndName{},
+		counted: map[driver.Key]Status{},
 	}
 	finder := newDeadLetterFinder("", "")
-	if err := s.readOverview(ctx, l, size, &o, finder); err != nil {
+	if err := s.readOverview(ctx, size, &o, finder); err != nil {
 		return Overview{}, err
 	}
 	deadLetters, err := s.deadLettersIn(ctx, finder)
@@ -55,8 +53,9 @@ func (s *Store) Overview(ctx context.Context, size int) (Overview, error) {
 	for i := range deadLetters {
 		o.addDeadLetter(&deadLetters[i])
 	}
-	o.Urgent, o.Running, o.unfinished = sortByUrgency(o.Urgent), sortByUrgency(o.Running), sortByUrgency(o.unfinished)
-	o.Functions, o.Pending = o.jobs.sorted(), o.pending.sorted()
+	o.Urgent, o.Running = sortByUrgency(o.Urgent), sortByUrgency(o.Running)
+	s.describeListed(ctx, o.Urgent)
+	o.Functions, o.Pending, o.Waits, o.Asking = o.jobs.sorted(), o.pending.sorted(), o.waits.sorted(), askingByFunction(o.Urgent)
 	return o, nil
 }
 
@@ -65,14 +64,14 @@ const overviewPageSize = (DefaultScan - scanPageSize) / 4
 
 // readOverview adds the store's records to o and finder. Once it's clear that they don't fit on one
 // page, it starts the server's searches, which then run while it reads the other pages.
-func (s *Store) readOverview(ctx context.Context, l driver.Lister, size int, o *Overview, finder *deadLetterFinder) error {
+func (s *Store) readOverview(ctx context.Context, size int, o *Overview, finder *deadLetterFinder) error {
 	var mu sync.Mutex
 	add := oneAtATime(&mu, func(records []driver.Record) {
 		o.addScanned(records)
 		finder.add(records)
 	})
 	p := driver.ListParams{SkipSteps: true}
-	next, err := scanRecords(ctx, l, p, min(size, scanPageSize), add)
+	next, err := scanRecords(ctx, s.driver.Lister, p, min(size, scanPageSize), add)
 	if err != nil || next == "" {
 		return err
 	}
@@ -83,14 +82,14 @@ func (s *Store) readOverview(ctx context.Context, l driver.Lister, size int, o *
 	var gaps Gaps
 	var searchErr error
 	searching.Go(func() {
-		gaps, searchErr = s.searchRest(searchCtx, l, "", oneAtATime(&mu, o.addOpen), oneAtATime(&mu, finder.add))
+		gaps, searchErr = s.searchRest(searchCtx, "", oneAtATime(&mu, o.addOpen), oneAtATime(&mu, finder.add))
 	})
 	if size > scanPageSize {
 		p.After = next
 		if traits.Of(s.driver).FiltersLists { // such a server's pages cost little more than their round trips
 			p.Limit = min(size-scanPageSize, overviewPageSize)
 		}
-		next, err = scanRecords(ctx, l, p, size-scanPageSize, add)
+		next, err = scanRecords(ctx, s.driver.Lister, p, size-scanPageSize, add)
 	}
 	if err != nil || next == "" {
 		stopSearching()
@@ -114,7 +113,7 @@ func (o *Overview) countsOf(key driver.Key) map[Status]int {
 
 func (o *Overview) addScanned(records []driver.Record) {
 	for i := range records {
-		if r := &records[i]; !isStepKey(r.Key) {
+		if r := &records[i]; !isHidden(r.Key) {
 			o.Scanned++
 			o.add(r)
 		}
@@ -123,7 +122,7 @@ func (o *Overview) addScanned(records []driver.Record) {
 
 func (o *Overview) addOpen(records []driver.Record) {
 	for i := range records {
-		if r := &records[i]; !isStepKey(r.Key) && !statusOf(r).Ended() {
+		if r := &records[i]; !isHidden(r.Key) && !statusOf(r).Ended() {
 			o.add(r)
 		}
 	}
@@ -143,6 +142,7 @@ func (o *Overview) add(r *driver.Record) {
 	}
 
 	found := newRecord(r)
+	found.raw = *r // for SampleErrors
 	o.Backlog.add(r)
 	o.jobs.addIfWaiting(r, &found)
 	switch status {
@@ -150,9 +150,11 @@ func (o *Overview) add(r *driver.Record) {
 		o.Unknown++
 		o.Urgent = append(o.Urgent, found)
 	case Unfinished:
-		found.raw = *r // for SampleErrors
-		o.pending.add(&found)
-		o.unfinished = append(o.unfinished, found)
+		o.pending.addForSample(&found)
+	case Waiting:
+		if found.Wait != nil {
+			o.waits.addForSample(&found)
+		}
 	case Stuck, Damaged:
 		o.Urgent = append(o.Urgent, found)
 	case Running:

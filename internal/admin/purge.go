@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"sync/atomic"
 
 	"github.com/idem-go/idem/driver"
@@ -14,15 +13,10 @@ import (
 const purgeBatchSize = 1000
 
 // Purge deletes all expired records, erases expired outcomes from records with a tombstone, and
-// returns both counts. It works in batches, and calls progress with each batch's size. It returns
-// an error that wraps [ErrUnsupported] if the store isn't a [driver.Purger].
+// returns both counts. It works in batches, and calls progress with each batch's size.
 func (s *Store) Purge(ctx context.Context, progress func(records int)) (total driver.PurgeResult, err error) {
-	p, err := driverAs[driver.Purger](s, "purge")
-	if err != nil {
-		return total, err
-	}
 	for {
-		res, err := p.Purge(ctx, driver.PurgeParams{Limit: purgeBatchSize})
+		res, err := s.driver.Purger.Purge(ctx, driver.PurgeParams{Limit: purgeBatchSize})
 		if err != nil {
 			return total, err
 		}
@@ -39,21 +33,12 @@ func (s *Store) Purge(ctx context.Context, progress func(records int)) (total dr
 // period, and returns how many there were. Unlike [Store.Purge], it also finds outcomes that
 // earlier versions stored.
 func (s *Store) EraseTombstones(ctx context.Context, progress func(records int)) (tombstones int, err error) {
-	lister, err := driverAs[driver.Lister](s, "list")
-	if err != nil {
-		return 0, err
-	}
-	resolver, ok := driver.As[driver.Resolver](s.driver)
-	if !ok || !s.driver.Capabilities().Features.Has(driver.FeatureErase) {
-		return 0, fmt.Errorf("the %s driver cannot erase outcomes: %w", s.driver.Capabilities().Name, ErrUnsupported)
-	}
-
 	for page := (driver.ListParams{State: driver.StateExpired, Limit: purgeBatchSize, MaxOutcome: 1}); ; {
-		listed, err := lister.List(ctx, page)
+		listed, err := s.driver.Lister.List(ctx, page)
 		if err != nil {
 			return tombstones, err
 		}
-		erased, err := eraseOutcomes(ctx, resolver, listed.Records)
+		erased, err := eraseOutcomes(ctx, s.driver.Resolver, listed.Records)
 		tombstones += erased
 		progress(erased)
 		if err != nil {

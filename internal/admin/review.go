@@ -98,7 +98,7 @@ func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) (
 
 	names, err := s.InterruptedSteps(ctx, r)
 	switch {
-	case err != nil && !errors.Is(err, ErrUnsupported):
+	case err != nil:
 		return nil, err
 	case len(names) == 0:
 		return nil, nil
@@ -109,6 +109,11 @@ func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) (
 // ReviewStep is like [Store.Review] for [Store.ResolveStep].
 func (s *Store) ReviewStep(ctx context.Context, r *Record, f StepFinding) (Review[StepFinding], error) {
 	samples, err := s.CheckStep(ctx, r, f)
+	if doubt := r.HeldBack.checkFinding(f); doubt != nil && f.Unchecked {
+		samples.warnings = append(samples.warnings, "You overrode this check: "+doubt.Error()+".")
+	} else if doubt != nil && (err == nil || errors.Is(err, ErrDoubtful)) { // one override covers both, so show the graver one
+		return Review[StepFinding]{Sample: samples.Recent()}, doubt
+	}
 	// A misspelled step has no samples either, and no override would help with that.
 	if errors.Is(err, errNoSample) {
 		isSame := func(stored []byte) bool { return bytes.Equal(stored, f.outcome) }
@@ -145,7 +150,7 @@ func (s *Store) checkSkipsNoSteps(ctx context.Context, r *Record) error {
 	}
 	name, err := steprecord.Settleable(ctx, s.driver, &r.raw)
 	switch {
-	case errors.Is(err, ErrUnsupported):
+	case errors.Is(err, errors.ErrUnsupported): // the store's user lacks the permissions for steps
 		return nil
 	case err != nil:
 		return err

@@ -29,14 +29,14 @@ type Gaps struct {
 // searchRest has the server find what it can of the operation's records that need attention. It passes
 // those that may have no outcome to seeOpen, and those that may belong to a dead letter to seeJobs. It
 // calls them concurrently, and may pass a record twice. operation may be empty.
-func (s *Store) searchRest(ctx context.Context, l driver.Lister, operation string, seeOpen, seeJobs func([]driver.Record)) (Gaps, error) {
+func (s *Store) searchRest(ctx context.Context, operation string, seeOpen, seeJobs func([]driver.Record)) (Gaps, error) {
 	limited, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	search := func(isFiltered bool, p driver.ListParams, size int, see func([]driver.Record)) (isPartial bool, err error) {
 		if !isFiltered {
 			return true, nil
 		}
-		next, err := scanRecords(limited, l, p, size, see)
+		next, err := scanRecords(limited, s.driver.Lister, p, size, see)
 		if err != nil && limited.Err() != nil {
 			return true, ctx.Err()
 		}

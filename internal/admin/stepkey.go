@@ -36,7 +36,7 @@ func CheckPurpose(purpose string) error {
 // a call may have sent several keys.
 func (s *Store) CheckStepKeys(ctx context.Context, calls []Record, steps []string) (warning string, _ error) {
 	stopped, err := s.stepsStoppedIn(ctx, calls)
-	if err != nil && !errors.Is(err, ErrUnsupported) {
+	if err != nil {
 		return "", err
 	}
 	if len(steps) > 0 {
@@ -77,9 +77,8 @@ func (s *Store) checkFinishedNoStep(ctx context.Context, call *driver.Record) er
 // stepsStoppedIn returns the innermost interrupted steps of all the calls. It scans the store once,
 // whereas [Store.InterruptedSteps] would for each call.
 func (s *Store) stepsStoppedIn(ctx context.Context, calls []Record) ([]string, error) {
-	l, err := driverAs[driver.Lister](s, "list")
-	if err != nil || len(calls) == 0 {
-		return nil, err
+	if len(calls) == 0 {
+		return nil, nil
 	}
 	prefixesByScope := map[string][]string{}
 	for i := range calls {
@@ -93,7 +92,7 @@ func (s *Store) stepsStoppedIn(ctx context.Context, calls []Record) ([]string, e
 	}
 
 	var names []string
-	_, err = scanRecords(ctx, l, p, ScanAll, func(records []driver.Record) {
+	_, err := scanRecords(ctx, s.driver.Lister, p, ScanAll, func(records []driver.Record) {
 		for i := range records {
 			if r := &records[i]; r.State != driver.StateCompleted && r.Attempt > 0 {
 				names = append(names, stepNameAmong(r.Key.ID, prefixesByScope[r.Key.Scope]))

@@ -31,15 +31,15 @@ func KeepInconclusive(ctx context.Context, op *core.Operation, response any) boo
 
 // withInconclusiveResponse returns a record as a transport's duplicate sees it. If the outcome is unknown
 // and its last run left a response, that's a completed record.
-func (c *Call) withInconclusiveResponse(ctx context.Context, engineCall *engine.Call, record driver.ClaimResult) driver.ClaimResult {
-	if record.Decision != driver.DecisionUncertain || !c.Config.ReplaysInconclusive || c.Op.Guarantee != driver.AtMostOnce || engineCall.Step != nil {
+func (c *Call) withInconclusiveResponse(ctx context.Context, execution *engine.Execution, record driver.ClaimResult) driver.ClaimResult {
+	if record.Decision != driver.DecisionUncertain || !c.Config.ReplaysInconclusive || c.Op.Guarantee != driver.AtMostOnce || execution.Step != nil {
 		return record
 	}
-	if former.LacksSecretOf(c.Op, record.Fingerprint, engineCall.Fingerprint) { // the response may be another request's
+	if former.LacksSecretOf(c.Op, record.Fingerprint, execution.Fingerprint) { // the response may be another request's
 		return record
 	}
 	// If this read fails, the caller learns that the outcome is unknown, which is true too.
-	kept, err := engine.ReadLastFailure(driver.HideTransactions(ctx), c.Op.Driver, &driver.Record{Key: engineCall.Key})
+	kept, err := engine.ReadLastFailure(driver.HideTransactions(ctx), c.Op.Driver, &driver.Record{Key: execution.Key})
 	if err != nil || kept.Fence != record.Fence || len(kept.Input) == 0 {
 		return record
 	}

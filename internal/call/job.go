@@ -60,7 +60,7 @@ func NewJob(ctx context.Context, op *core.Operation, key string, input any, opts
 	if err != nil {
 		return nil, err
 	}
-	t.EngineCall = engine.Call{
+	t.Execution = engine.Execution{
 		Key: stored, Fingerprint: fingerprint, Input: encoded, Resumable: true, Settings: &t.Config.Settings,
 		Task: &t.Task, Reporter: &t.Task, Origin: &t.Call,
 	}
@@ -75,9 +75,9 @@ func (t *Job) store(ctx context.Context) error {
 		same, formerErr = former.MatchesFingerprint(ctx, &t.Reporter, fingerprint, t.request.fingerprint, &t.request.formerFingerprints)
 		return same
 	}
-	ctx, record, err := t.Op.Engine.Schedule(ctx, &t.EngineCall, isSameRequest)
+	ctx, record, err := t.Op.Engine.Schedule(ctx, &t.Execution, isSameRequest)
 	if err == nil && t.mayReplace(ctx, &record) {
-		record, err = t.Op.Engine.ReplaceDeadLetter(ctx, &t.EngineCall, &record, isSameRequest)
+		record, err = t.Op.Engine.ReplaceDeadLetter(ctx, &t.Execution, &record, isSameRequest)
 	}
 	if err != nil || record.Decision == driver.DecisionClaimed {
 		t.stored = err == nil
@@ -87,7 +87,7 @@ func (t *Job) store(ctx context.Context) error {
 	// The key already has a record. Ignore the job if it's the same request, but report a different
 	// one, which would otherwise be dropped in silence.
 	if isSameRequest(record.Fingerprint) {
-		t.renewForOuterRun(ctx, t.EngineCall.Key, &record)
+		t.renewForOuterRun(ctx, t.Execution.Key, &record)
 		return nil
 	}
 	err = former.FailedComparisonError(&t.Reporter, formerErr)
@@ -105,7 +105,7 @@ func (t *Job) mayReplace(ctx context.Context, record *driver.ClaimResult) bool {
 		return false
 	}
 	// An outcome that this process can't read may be a failure too.
-	plain, _ := t.Op.Format.Open(t.EngineCall.Key, record.Outcome)
+	plain, _ := t.Op.Format.Open(t.Execution.Key, record.Outcome)
 	o, err := envelope.Parse(plain)
 	return err != nil || o.Kind == envelope.Failure
 }
@@ -115,11 +115,11 @@ func (t *Job) mayReplace(ctx context.Context, record *driver.ClaimResult) bool {
 // finds its copy.
 func identityOfJobs(jobs []*Job) (key driver.Key, fingerprint []byte) {
 	if len(jobs) == 1 {
-		return jobs[0].EngineCall.Key, jobs[0].EngineCall.Fingerprint
+		return jobs[0].Execution.Key, jobs[0].Execution.Fingerprint
 	}
 	ids := make([]string, len(jobs))
 	for i, job := range jobs {
-		ids[i] = identity.JoinParts(job.EngineCall.Key.Scope, job.EngineCall.Key.ID, string(job.EngineCall.Fingerprint))
+		ids[i] = identity.JoinParts(job.Execution.Key.Scope, job.Execution.Key.ID, string(job.Execution.Fingerprint))
 	}
 	slices.Sort(ids)
 	sum := sha256.Sum256([]byte(identity.JoinParts(ids...)))

@@ -24,7 +24,7 @@ var errNoOuterScope = errors.New("WithOuterScope: no enclosing call has a princi
 
 // scopeChangesKeysText ends a message that recommends a scope.
 const scopeChangesKeysText = " lets earlier calls run again (see " +
-	"https://github.com/idem-go/idem/blob/main/docs/how-to/rename-a-key.md#if-the-deployment-adds-a-principal)"
+	"https://github.com/idem-go/idem/blob/main/docs/how-to/deploy-a-change.md#if-the-deployment-adds-a-principal)"
 
 // inheritScopes appends the enclosing calls' scopes. It remembers where they sit, so that a call
 // nested further inside doesn't inherit them twice.

@@ -45,7 +45,7 @@ func (t *stepTracker) unfinishedAfter(run *engine.Run, err error, needsRetry fun
 // abandonedFailureHazardText explains the result of [stepTracker.abandonsTransientFailure].
 const abandonedFailureHazardText = "a failure is stored as the outcome although a step or nested call failed transiently, " +
 	"so that work is never retried and may or may not have taken effect; " +
-	"see https://github.com/idem-go/idem/blob/main/docs/how-to/use-steps-and-jobs.md#rules-for-failed-steps"
+	"see https://github.com/idem-go/idem/blob/main/docs/how-to/build-a-saga.md#rules-for-failed-steps"
 
 // abandonsTransientFailure reports whether storing err would end a run in which a step is known to
 // have failed transiently, or whether err contains such a failure of a nested call. A failure that

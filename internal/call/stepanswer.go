@@ -10,9 +10,9 @@ import (
 	api "github.com/idem-go/idem/internal/api"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
-	"github.com/idem-go/idem/internal/format/owner"
 )
 
 // stepAnswer describes how a step's call ended.
@@ -26,7 +26,7 @@ type stepAnswer struct {
 }
 
 // askStepEngine passes a step's call to the engine, and decodes the stored outcome if the body didn't run.
-func askStepEngine(ctx context.Context, body anyTask, engineCall engine.Call, s engine.Settings) (a stepAnswer, err error) {
+func askStepEngine(ctx context.Context, body anyTask, execution engine.Execution, s engine.Settings) (a stepAnswer, err error) {
 	b := body.baseCall()
 	settings := *b.Parent.Config
 	settings.Settings = s
@@ -37,15 +37,15 @@ func askStepEngine(ctx context.Context, body anyTask, engineCall engine.Call, s 
 		return a, b.NewError(api.ErrConfig, err)
 	}
 
-	b.EngineCall = engineCall
-	b.EngineCall.Settings = &settings.Settings
-	b.EngineCall.Origin = b
-	_, a.Answer, err = b.askEngine(ctx, b.Op.StepEngine, body, &b.EngineCall)
+	b.Execution = execution
+	b.Execution.Settings = &settings.Settings
+	b.Execution.Origin = b
+	_, a.Answer, err = b.askEngine(ctx, b.Op.StepEngine, body, &b.Execution)
 	if a.Ran {
 		return a, err
 	}
 
-	if a.Record.Decision == driver.DecisionCompleted && owner.IsSettledStep(a.Record.Owner) {
+	if a.Record.Decision == driver.DecisionCompleted && callstate.ParseOwner(a.Record.Owner).Role == callstate.SettledStep {
 		if a.unusable = checkSettledOutcome(body, &a.Answer, err); a.unusable != nil {
 			body.resetResult()
 			return a, err
@@ -62,10 +62,10 @@ func askStepEngine(ctx context.Context, body anyTask, engineCall engine.Call, s 
 		// never began, rather than only this step.
 		if errors.Is(e.Reason, api.ErrStore) {
 			e.Err = cmp.Or(e.Err, errors.New(e.Detail))
-			e.Detail = fmt.Sprintf("could not start step %q, but the function may already have taken effect", engineCall.Step.Name)
+			e.Detail = fmt.Sprintf("could not start step %q, but the function may already have taken effect", execution.Step.Name)
 		}
 	case *api.ReplayedError:
-		a.storedFailure = core.Permanent(withWrappedErrorHashes(b.Op, e, engineCall.Key, a.Record.Outcome))
+		a.storedFailure = core.Permanent(withWrappedErrorHashes(b.Op, e, execution.Key, a.Record.Outcome))
 		a.failureDecoded = e.Err != nil
 	}
 	return a, err

@@ -56,7 +56,8 @@ func (c Coder) replay(ctx context.Context, into any, key driver.Key, record *dri
 		replayed := &api.ReplayedError{Name: o.Name, Message: o.Text, At: record.CompletedAt}
 		if fields, isDecline := outcome.DeclineFields(&o); isDecline {
 			if replayed.Err, err = c.Op.Format.DecodeDecline(o.Name, fields); err != nil {
-				return c.NewError(api.ErrUnreadable, fmt.Errorf("an operator recorded a failure, but %w; correct it with idem resolve --replace", err))
+				const advice = "correct it in the console, or with idem resolve --replace"
+				return c.NewError(api.ErrUnreadable, fmt.Errorf("an operator recorded a failure, but %w; %s", err, advice))
 			}
 		} else if reader, ok := c.Config.Codecs.Named(o.Codec); ok {
 			var renamed string
@@ -153,7 +154,7 @@ func codecForResult(cfg *core.Config, o *envelope.Outcome, t *outcome.Type) (cod
 	case !t.Matches(o.Name):
 		return nil, fmt.Errorf("the stored result has type %s, but the call returns %s; either two functions use this key, or a "+
 			"deployment renamed the type without WithTypeName (see "+
-			"https://github.com/idem-go/idem/blob/main/docs/how-to/rename-a-key.md#give-a-type-a-fixed-name)", o.Name, t.Name)
+			"https://github.com/idem-go/idem/blob/main/docs/how-to/deploy-a-change.md#give-a-type-a-fixed-name)", o.Name, t.Name)
 	case !ok:
 		return nil, fmt.Errorf("the result was stored with the %q codec; add it to WithCodec", o.Codec)
 	}

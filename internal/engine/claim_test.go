@@ -36,7 +36,7 @@ func TestFunctionStartsAfterASlowClaimOnlyWithEnoughOfItsLease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := withTraits{spy.New(t), traits.Hold(traits.Traits{ClaimWait: ttl})}
+				store := withTraits{spy.New(t), traits.NewHolder(traits.Traits{ClaimWait: ttl})}
 				store.ClaimHooks = row.claims
 				store.RenewHook = row.renewal
 				wantMatch(t, call(t.Context(), operationOn(t, store, row.guarantee), succeed), row.want)

@@ -67,7 +67,7 @@ func (r *Run) endWithoutResult(ctx context.Context) runResult {
 // followsEnlistedCommit is findEarlierCommit for an ExactlyOnce call. While a program switches an
 // operation between ExactlyOnce and Settings.OwnTransaction, another process may have run the same
 // key with OwnTransaction and left a commit mark. tx carries the call's transaction.
-func (e *Engine) followsEnlistedCommit(tx context.Context, c *Call, token driver.Token, granted *driver.ClaimResult) (bool, error) {
+func (e *Engine) followsEnlistedCommit(tx context.Context, c *Execution, token driver.Token, granted *driver.ClaimResult) (bool, error) {
 	// Skip the lookup on a key's first attempt. An ordinary call therefore costs no extra request,
 	// because a failed ExactlyOnce transaction rolls back its attempt count too. Also skip steps
 	// and resumable calls, which can't have a mark.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -16,9 +17,9 @@ import (
 // prepareDeadLetter copies a job's input before p overwrites it, and extends p unless the program chose a
 // retention. isChosen means that the function chose one with Attempt.Retain. If prepareDeadLetter returns
 // false, the job has to stay unfinished, because its record holds the only copy.
-func (e *Engine) prepareDeadLetter(ctx context.Context, c *Call, granted *driver.ClaimResult, p *driver.CompleteParams, isChosen bool) bool {
+func (e *Engine) prepareDeadLetter(ctx context.Context, c *Execution, granted *driver.ClaimResult, p *driver.CompleteParams, isChosen bool) bool {
 	letter := LastFailure{Fence: granted.Fence, Input: granted.Input}
-	if !isChosen && !c.Settings.HasRetention && c.Settings.FailureRetention == 0 {
+	if !isChosen && c.Settings.extendsDeadLetters() {
 		keyTaken := Sum(p.Retention, p.Tombstone)
 		letter.Extension = max(traits.DeadLetterRetention-keyTaken, 0)
 		p.Retention = traits.DeadLetterRetention
@@ -40,6 +41,18 @@ func (e *Engine) prepareDeadLetter(ctx context.Context, c *Call, granted *driver
 	return err == nil
 }
 
+func (s *Settings) extendsDeadLetters() bool { return !s.HasRetention && s.FailureRetention == 0 }
+
+// DeadLetterLife returns how long the run's job could be sent again if the run failed permanently now.
+func (r *Run) DeadLetterLife() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.retention == 0 && r.Settings.extendsDeadLetters() {
+		return traits.DeadLetterRetention
+	}
+	return min(cmp.Or(r.state.retention, r.Settings.FailureRetention, r.Settings.Retention), century)
+}
+
 // MayBeExtendedDeadLetter rules out most records without a request. It leaves hours of room for
 // clocks that disagree.
 func MayBeExtendedDeadLetter(job *driver.ClaimResult) bool {
@@ -54,7 +67,7 @@ func MayBeExtendedDeadLetter(job *driver.ClaimResult) bool {
 // that's kept only for operators, it deletes it along with its input, and schedules c in its place.
 // It returns the record that then counts.
 func (e *Engine) ReplaceDeadLetter(
-	ctx context.Context, c *Call, job *driver.ClaimResult, isSameRequest func(fingerprint []byte) bool,
+	ctx context.Context, c *Execution, job *driver.ClaimResult, isSameRequest func(fingerprint []byte) bool,
 ) (driver.ClaimResult, error) {
 	inTx := traits.AsPartOfTransaction(ctx)
 	note, err := e.Inspect(inTx, LastFailureKey(c.Key))

@@ -72,7 +72,7 @@ func (m *visibleMarks) IsVisible(context.Context, enlist.Mark) (bool, error) { r
 func TestNotRunOnAMissingOrRunningKeyIsRefusedWithoutLookingForACommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		op := operationOn(t, withTraits{spy.New(t), traits.Hold(traits.Traits{CommitMarks: &visibleMarks{err: spy.ErrCut}})}, idem.AtLeastOnce)
+		op := operationOn(t, withTraits{spy.New(t), traits.NewHolder(traits.Traits{CommitMarks: &visibleMarks{err: spy.ErrCut}})}, idem.AtLeastOnce)
 		testenv.WantMessage(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()), "no record found")
 		testenv.Must(t, call(t.Context(), op, func(context.Context) error {
 			wantError(t, op.Resolve(t.Context(), "pay-42", idem.NotRun()), idem.ErrInProgress)

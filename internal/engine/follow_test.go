@@ -181,7 +181,7 @@ func TestCallsOfDifferentTenantsDoNotShareAReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(traits.Log)
 		routing := traits.NewTenantRouting("", "driver", log)
-		store := tenantStore{newMemory(t), traits.Hold(traits.Traits{TenantRouting: routing, Log: log}), routing}
+		store := tenantStore{newMemory(t), traits.NewHolder(traits.Traits{TenantRouting: routing, Log: log}), routing}
 		op := operationOn(t, store, idem.AtLeastOnce)
 
 		var calls sync.WaitGroup

@@ -187,8 +187,8 @@ func TestPaymentGoesTheSameWayWithAndWithoutTheRead(t *testing.T) {
 	var all []string
 	for seed := range uint64(100) {
 		var withRead, withoutRead []string
-		synctest.Test(t, func(t *testing.T) { withRead = newPaymentStory(t, seed, driver.FeatureOnlyNew).tell() })
-		synctest.Test(t, func(t *testing.T) { withoutRead = newPaymentStory(t, seed, 0).tell() })
+		synctest.Test(t, func(t *testing.T) { withRead = newPaymentStory(t, seed, true).tell() })
+		synctest.Test(t, func(t *testing.T) { withoutRead = newPaymentStory(t, seed, false).tell() })
 		if !slices.Equal(withRead, withoutRead) {
 			t.Fatalf("seed %d goes like this with the read:\n%q\nand like this without it:\n%q", seed, withRead, withoutRead)
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/level"
 )
 
 // Reason identifies why a call has no result.
@@ -40,10 +41,11 @@ func (p *Problem) Error() string { return p.Detail }
 // StoreProblem classifies a driver's error. If ctx is done, it makes sure that the caller can find
 // the context's error in the result, since drivers don't always wrap it.
 func StoreProblem(ctx context.Context, err error) *Problem {
+	_, lacksPart := errors.AsType[*level.MissingError](err)
 	switch {
 	case isAnyError(err, driver.ErrCorrupt, driver.ErrNewerFormat):
 		return &Problem{Reason: Unreadable, Err: err}
-	case isAnyError(err, driver.ErrNested, driver.ErrInvalid):
+	case lacksPart, isAnyError(err, driver.ErrNested, driver.ErrInvalid):
 		return &Problem{Reason: Misuse, Err: err}
 	case ctx.Err() != nil && !errors.Is(err, ctx.Err()):
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)

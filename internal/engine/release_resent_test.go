@@ -16,7 +16,7 @@ func TestResentReleaseRaisesNoAlertIfItsFunctionNeverStarted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		store, seen := spy.New(t), new(notices)
-		op := operationOn(t, withTraits{store, traits.Hold(traits.Traits{LimitsRequests: true})}, idem.AtLeastOnce, seen.observer())
+		op := operationOn(t, withTraits{store, traits.NewHolder(traits.Traits{LimitsRequests: true})}, idem.AtLeastOnce, seen.observer())
 		store.ClaimHooks = []spy.Hook{func(_ context.Context, do func() error) error {
 			defer time.Sleep(defaultLease * 2 / 3) // so the lease has to be renewed first
 			return do()

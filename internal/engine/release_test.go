@@ -103,7 +103,7 @@ func TestReleaseThatFindsItsKeyTakenIsReportedOnlyIfNoEarlierCopyCanHaveFreedIt(
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store, seen := withTraits{spy.New(t), traits.Hold(traits.Traits{LimitsRequests: true})}, new(notices)
+				store, seen := withTraits{spy.New(t), traits.NewHolder(traits.Traits{LimitsRequests: true})}, new(notices)
 				store.RenewHook = spy.Fails // leaves ten seconds of the lease for the release
 				store.ReleaseHook = func(_ context.Context, release func() error) error {
 					store.Set(&store.ReleaseHook, nil)

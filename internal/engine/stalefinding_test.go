@@ -18,19 +18,17 @@ func timingOutInAStep(ctx context.Context) error {
 
 func TestFindingFromBeforeTheLastRunDoesNotLiftTheWindow(t *testing.T) {
 	t.Parallel()
-	for _, lacks := range []driver.Features{0, driver.FeatureCorrect} {
-		synctest.Test(t, func(t *testing.T) {
-			op := windowed(t, olderDriver{spy.New(t), lacks})
-			timeOut := askingProvider(context.DeadlineExceeded)
-			_ = call(t.Context(), op, timeOut)
-			seen := recordOf(t, op)
-			_ = call(t.Context(), op, timeOut)
-			time.Sleep(afterWindow)
+	synctest.Test(t, func(t *testing.T) {
+		op := windowed(t, spy.New(t))
+		timeOut := askingProvider(context.DeadlineExceeded)
+		_ = call(t.Context(), op, timeOut)
+		seen := recordOf(t, op)
+		_ = call(t.Context(), op, timeOut)
+		time.Sleep(afterWindow)
 
-			wantError(t, op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(seen)), idem.ErrConfig)
-			wantError(t, call(t.Context(), op, forbidden(t)), idem.ErrOutcomeUnknown)
-		})
-	}
+		wantError(t, op.Resolve(t.Context(), "pay-42", idem.NotRun(), idem.IfUnchanged(seen)), idem.ErrConfig)
+		wantError(t, call(t.Context(), op, forbidden(t)), idem.ErrOutcomeUnknown)
+	})
 }
 
 // heldReleaseDriver keeps back the release of pay-42, as if its run were still going.

@@ -22,7 +22,8 @@ type paymentStory struct {
 	t      *testing.T
 	random *rand.Rand
 	store  *spy.Driver
-	lacks  driver.Features
+
+	dropsOnlyNew bool // so that every call reads first
 
 	provider  idem.Provider
 	hasLookup bool
@@ -30,12 +31,24 @@ type paymentStory struct {
 	events    []string
 }
 
-func newPaymentStory(t *testing.T, seed uint64, lacks driver.Features) *paymentStory {
+func newPaymentStory(t *testing.T, seed uint64, dropsOnlyNew bool) *paymentStory {
 	t.Helper()
-	s := &paymentStory{t: t, random: rand.New(rand.NewPCG(seed, 0)), store: spy.New(t), lacks: lacks}
+	s := &paymentStory{t: t, random: rand.New(rand.NewPCG(seed, 0)), store: spy.New(t), dropsOnlyNew: dropsOnlyNew}
 	s.provider = idem.Provider{KeyPurpose: "cards", Deduplicates: s.oneIn(2), SearchLag: time.Hour}
 	s.hasLookup = !s.oneIn(3)
 	return s
+}
+
+// storyStore can act like a wrapper that rebuilds each claim from the fields that it knows.
+type storyStore struct {
+	wrapper
+
+	dropsOnlyNew bool
+}
+
+func (s storyStore) Claim(ctx context.Context, p driver.ClaimParams) (driver.ClaimResult, error) {
+	p.OnlyNew = p.OnlyNew && !s.dropsOnlyNew
+	return s.Driver.Claim(ctx, p)
 }
 
 func (s *paymentStory) oneIn(n int) bool { return s.random.IntN(n) == 0 }
@@ -74,7 +87,7 @@ func (s *paymentStory) runProcess() {
 	ctx := s.t.Context()
 	s.store.Set(&s.store.CompleteHook, nil)
 	s.store.Set(&s.store.ReleaseHook, nil)
-	op, err := idem.New("payments", olderDriver{s.store, s.lacks}, idem.AtLeastOnce, quiet,
+	op, err := idem.New("payments", storyStore{wrapper{s.store}, s.dropsOnlyNew}, idem.AtLeastOnce, quiet,
 		idem.WithRerunWindow(23*time.Hour), idem.WithRetention(idem.RetainForever))
 	testenv.Must(s.t, err)
 	pay, err := idem.Wrap(op, "charge", idem.KeyOf(func(int) string { return "pay-42" }), s.charge, idem.UntilDone(), idem.WithInputFingerprint())

@@ -57,7 +57,7 @@ func onEachKindOfWait(t *testing.T, test func(t *testing.T, store *spy.Driver, d
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				store := withTraits{spy.New(t), traits.Hold(traits.Traits{LimitsRequests: row.limitsRequests})}
+				store := withTraits{spy.New(t), traits.NewHolder(traits.Traits{LimitsRequests: row.limitsRequests})}
 				test(t, store.Driver, store, timeoutAfter(t, row.deadline))
 			})
 		})

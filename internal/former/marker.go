@@ -8,7 +8,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 )
 
 // movedMarkerOutcome is stored under a request's former key when the request runs under its current
@@ -36,8 +36,8 @@ func (r *Request) markMoved(ctx context.Context, key driver.Key, attempts int) (
 	if err := e.CheckNesting(ctx, key); err != nil {
 		return false, misuse(err)
 	}
-	call := &engine.Call{
-		Key: key, Owner: owner.FormerKeyMarker, Admitted: true, Settings: &s,
+	call := &engine.Execution{
+		Key: key, Owner: callstate.FormerKeyMarker.Owner(), Admitted: true, Settings: &s,
 		Task: markerTask{seenAttempts: attempts}, Reporter: newMarkerReporter(r.Reporter), Origin: r.Origin,
 	}
 	a, err := e.Execute(ctx, call)

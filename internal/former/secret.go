@@ -65,7 +65,7 @@ func compareUnderSecretOf(ctx context.Context, op *core.Operation, stored []byte
 
 // examineOtherSecret checks a record that the driver couldn't compare with the call. If it belongs to
 // another request, the call takes a comparable fingerprint, so that the caller sees the mismatch.
-func (r *Request) examineOtherSecret(ctx context.Context, call *engine.Call, record *driver.ClaimResult) error {
+func (r *Request) examineOtherSecret(ctx context.Context, call *engine.Execution, record *driver.ClaimResult) error {
 	op := cmp.Or(r.FingerprintedBy, r.Op)
 	if LacksSecretOf(op, record.Fingerprint, call.Fingerprint) {
 		// Resume makes its call with the record's own input, so there's no other request to fear.
@@ -94,9 +94,6 @@ func (r *Request) fingerprintAgainstTakeover(ctx context.Context, key driver.Key
 	op := r.Op
 	// Under ExactlyOnce, a failed call leaves no record.
 	if len(r.Fingerprint) == 0 || len(op.Secrets.FormerKeys()) == 0 || op.Guarantee == driver.ExactlyOnce {
-		return nil, nil
-	}
-	if _, canRead := driver.As[driver.Inspector](op.Driver); !canRead {
 		return nil, nil
 	}
 	read, err := r.inspect(ctx, key)

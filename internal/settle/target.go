@@ -49,7 +49,7 @@ func newUnlocatedTarget(op *core.Operation, key string, opts []api.KeyOption) (*
 
 	t.Adapter, t.step = r.OutcomeAdapter, r.Step
 	t.record = resolve.Target{
-		Engine: op.Engine, Driver: op.Driver, Caps: &op.Caps, RecentRuns: &op.Functions.RecentRuns, Format: &op.Format,
+		Engine: op.Engine, Driver: op.Driver, RecentRuns: &op.Functions.RecentRuns, Format: &op.Format,
 	}
 	return t, r, nil
 }
@@ -63,12 +63,28 @@ func StoredKey(op *core.Operation, key string, opts ...api.KeyOption) (driver.Ke
 	return r.StoredKey(op, t.Key), nil
 }
 
-func newTarget(ctx context.Context, op *core.Operation, key string, opts []api.KeyOption) (*target, error) {
+// purpose is what an operator does with a target.
+type purpose bool
+
+const (
+	toRead   purpose = false
+	toChange purpose = true
+)
+
+func newTarget(ctx context.Context, op *core.Operation, key string, opts []api.KeyOption, p purpose) (*target, error) {
 	if !op.IsValid() {
 		return nil, core.InvalidOperationError("")
 	}
 	t, r, err := newUnlocatedTarget(op, key, opts)
 	if err != nil {
+		return nil, err
+	}
+
+	checkNotMoved := op.CheckNotMoved
+	if p == toChange {
+		checkNotMoved = op.CheckStillNotMoved
+	}
+	if err := checkNotMoved(ctx, op.Engine.MayJoin(ctx)); err != nil {
 		return nil, err
 	}
 

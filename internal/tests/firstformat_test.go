@@ -92,7 +92,7 @@ func TestStoreDecidesWhatIsInTheFirstFormatUnlessTheProgramDid(t *testing.T) {
 		"not in the store": {fixedDetector{inRecord: true}, nil, "own"},
 		"declared":         {fixedDetector{}, []idem.WrapOption{idem.WithFirstFormat(true)}, "earlier"},
 	} {
-		op := operationOn(t, detectingStore{spy.New(t), traits.Hold(traits.Traits{FirstFormat: row.detector})}, idem.AtLeastOnce)
+		op := operationOn(t, detectingStore{spy.New(t), traits.NewHolder(traits.Traits{FirstFormat: row.detector})}, idem.AtLeastOnce)
 		_, err := idem.Execute(t.Context(), "k", func(context.Context) (string, error) { return "earlier", nil }, idem.On(op), withoutOwner)
 		testenv.Must(t, err)
 		charge, err := idem.Wrap(op, "charge", idem.KeyOf(strings.Clone), func(context.Context, string) (string, error) { return "own", nil }, row.opts...)

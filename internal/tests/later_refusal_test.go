@@ -45,7 +45,7 @@ func TestLaterRefusesASetupThatCouldLoseAJob(t *testing.T) {
 		"without PolicyHold":           later(0, discard, idem.WithFailurePolicy(idem.PolicyHold)),
 		"do not support WithFormerKey": later(0, discard, withoutFirstScope),
 		"driver.FeatureFirstInput":     later(driver.FeatureFirstInput, discard),
-		"dead letter's input":          later(driver.FeatureCorrect, discard),
+		"driver.FeatureCorrect":        later(driver.FeatureCorrect, discard),
 	} {
 		wantError(t, err, idem.ErrConfig)
 		testenv.WantMessage(t, err, says)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/base/ratelog"
 	"github.com/idem-go/idem/internal/protocol/resume"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/spy"
@@ -336,6 +337,7 @@ func TestFailureOfLaterSaysIfNoResumeRuns(t *testing.T) {
 		o.failWith(errBrokerDown)
 		testenv.Must(t, o.publish(t.Context(), "alone"))
 		o.want(t)
+		time.Sleep(ratelog.SummaryPeriod)
 
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()

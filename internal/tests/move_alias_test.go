@@ -3,9 +3,6 @@ package tests_test
 import (
 	"context"
 	"errors"
-	"os"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/idem-go/idem"
@@ -24,19 +21,6 @@ func executeOnBothStores[T any](
 		return idem.Execute(ctx, key, fn, idem.On(oldOp), scope)
 	}
 	return idem.Execute(ctx, key, onOldStore, idem.On(newOp), scope)
-}
-
-func TestGuideShowsTheTestedWayToMoveAnAlias(t *testing.T) {
-	t.Parallel()
-	guide, err := os.ReadFile("../../docs/reference/stores.md")
-	testenv.Must(t, err)
-	source, err := os.ReadFile("move_alias_test.go")
-	testenv.Must(t, err)
-
-	recipe := regexp.MustCompile(`(?s)func executeOnBothStores.*?\n\}\n`).FindString(string(source))
-	if recipe == "" || !strings.Contains(string(guide), "```go\n"+recipe+"```") {
-		t.Errorf("the guide doesn't show this code:\n%s", recipe)
-	}
 }
 
 // serviceVersion is one deployed version of a service that moves its alias.

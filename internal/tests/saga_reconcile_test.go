@@ -56,7 +56,7 @@ func (p *providerWithoutKeys) find(_ context.Context, reference string) (idem.Ou
 	return idem.Succeeded("payment-1"), nil
 }
 
-// payOutThrough returns the saga of docs/how-to/use-steps-and-jobs.md, with the payment as a nested
+// payOutThrough returns the saga of docs/how-to/build-a-saga.md, with the payment as a nested
 // AtMostOnce call.
 func payOutThrough(provider *providerWithoutKeys, payments *idem.Operation) func(context.Context, string) (int, error) {
 	write := func(ctx context.Context, entry string) error {

@@ -150,14 +150,19 @@ func TestFormerKeyOfMergedScopesIsFollowed(t *testing.T) {
 	}
 }
 
-func TestDriverThatCannotLookKeepsMergedScopesAndSaysSo(t *testing.T) {
+func TestDriverThatCannotLookRefusesEqualScopesUntilItCan(t *testing.T) {
 	t.Parallel()
-	hazards := 0
-	var store driver.Driver = basicDriver{stores.Memory(t)}
-	orders := operationOn(t, store, idem.AtLeastOnce, idem.WithObserver(idem.Observer{Notice: func(context.Context, idem.Notice) { hazards++ }}))
-	_, _ = orderAt(t, orders, "12")
-	if got, err := orderIn(t, orders, "112"); got != "earlier" || hazards != 1 {
-		t.Errorf("got %q, %v and %d hazards, want the earlier result and one", got, err, hazards)
+	var store driver.Driver = stores.Memory(t)
+	orders, same := operationOn(t, basicDriver{store}, idem.AtLeastOnce), idem.WithFingerprint(500)
+	_, _ = orderAt(t, orders, "12", same)
+	for _, path := range []string{"112", "121"} {
+		testenv.WantMessage(t, testenv.ErrorOf(orderIn(t, orders, path, same)), "WithOuterScope", "driver.Inspector", "Unwrap")
+	}
+	if got, err := orderIn(t, orders, "123", same); got != "123" {
+		t.Errorf("a caller with distinct scopes got %q, %v", got, err)
+	}
+	if got, err := orderIn(t, operationOn(t, store, idem.AtLeastOnce), "112", same); got != "earlier" {
+		t.Errorf("with an Inspector, got %q, %v, want the earlier result", got, err)
 	}
 }
 

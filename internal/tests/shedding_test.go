@@ -403,7 +403,7 @@ func TestStoreLearnsOfCallsThatWaitAtTheGate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		waits := 0
-		store := batchingStore{overload.NewStore(t), traits.Hold(traits.Traits{ExpectCrowd: func() { waits++ }})}
+		store := batchingStore{overload.NewStore(t), traits.NewHolder(traits.Traits{ExpectCrowd: func() { waits++ }})}
 		op := stores.Operation(t, "payments", store, idem.AtLeastOnce, idem.WithLoadShedding(shedAfter))
 		testenv.Must(t, idem.Do(t.Context(), "admitted", nothing, idem.On(op)))
 		overload.Jam(t, op)

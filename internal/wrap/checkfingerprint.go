@@ -27,7 +27,7 @@ var (
 )
 
 const rejectsRetriesText = ", which rejects retries of earlier calls without WithFormerInputFingerprint (see " +
-	"https://github.com/idem-go/idem/blob/main/docs/how-to/rename-a-key.md#change-a-fingerprint)"
+	"https://github.com/idem-go/idem/blob/main/docs/how-to/deploy-a-change.md#change-a-fingerprint)"
 
 // This file refuses the inputs of wrapped functions and jobs that idem can't store or compare.
 
@@ -53,7 +53,7 @@ func (w *Func[In, Out]) checkFingerprintTellsInputsApart(r *call.Request) error 
 	}
 	return fmt.Errorf("the fingerprint ignores an input's type, so one command can receive another's result; "+
 		"if the key or a field names the command, pass idem.WithUncheckedType[%v]() to idem.New; otherwise add that name "+
-		"first, which changes keys or fingerprints (see https://github.com/idem-go/idem/blob/main/docs/how-to/rename-a-key.md)", in)
+		"first, which changes keys or fingerprints (see https://github.com/idem-go/idem/blob/main/docs/how-to/deploy-a-change.md)", in)
 }
 
 // checkInputIsCompared rejects opts if they compare less of the input than they appear to, or don't

@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	api "github.com/idem-go/idem/internal/api"
+	"github.com/idem-go/idem/internal/call"
 	"github.com/idem-go/idem/internal/core"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/outcome"
@@ -19,10 +20,10 @@ import (
 // error therefore has to expire by itself, about when the failed step's record does.
 func updateLastError(ctx context.Context, op *core.Operation, k *driver.UnfinishedKey, run *core.Info, failure error) {
 	switch {
-	case !op.Engine.KeepsLastFailures(), run.Replayed:
+	case run.Replayed:
 	case run.Recorded:
 		dropLastError(ctx, op, k, run)
-	case failure != nil:
+	case failure != nil && !call.IsSearchPause(failure): // that would replace the provider's error
 		storeLastError(ctx, op, k, run, failure, engine.StepLife)
 	}
 }

@@ -86,7 +86,7 @@ func TestNewJobWaitsForItsTenantsResumeUnlessItsContextLeadsToItsTable(t *testin
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				log := new(traits.Log)
-				hooks := traits.Hold(traits.Traits{TenantRouting: traits.NewTenantRouting("", "driver", log), Log: log, LimitsRequests: true})
+				hooks := traits.NewHolder(traits.Traits{TenantRouting: traits.NewTenantRouting("", "driver", log), Log: log, LimitsRequests: true})
 				store := &hookedStore{Driver: spy.New(t), Holder: hooks, ofTenant: spy.New(t), needsTenant: row.needsTenant}
 				if row.onlyTraces {
 					store.ofTenant = store.Driver

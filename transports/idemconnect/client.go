@@ -5,14 +5,25 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/idem-go/idem/internal/driverkit/enlist"
 	"github.com/idem-go/idem/transports/internal/rpc"
 )
 
-// ClientInterceptor returns an interceptor that sends a key with each unary call. If the request
-// doesn't already have a key header (see [KeyHeader] and [WithKeyHeader]), the interceptor sets a
-// random one. Inside a function that idem runs, use [idem.ContextWithPurpose] to derive the key
-// from the run.
+// Procedures selects the calls to which [ClientInterceptor] adds a key. Select only procedures that the
+// server already protects, because net/http resends a request that has a key if its connection breaks.
+type Procedures = rpc.Procedures
+
+// ForProcedures selects unary procedures by their generated constants, such as
+// paymentsv1connect.PaymentsChargeProcedure.
+func ForProcedures(names ...string) Procedures { return rpc.ForProcedures(names) }
+
+// ForAllProcedures selects every unary procedure. Use it if the server protects all of those that have
+// an effect.
+func ForAllProcedures() Procedures { return rpc.ForAllProcedures() }
+
+// ClientInterceptor returns an interceptor that adds a random key to each call of the given procedures,
+// unless the call already has a key header (see [KeyHeader] and [WithKeyHeader]). Inside a function that
+// idem runs, use [idem.ContextWithPurpose] to derive the key from the run. A key that you choose in
+// either way is sent to any procedure.
 //
 // The key stays in the request after the call, so to retry, resend the same [connect.Request] or
 // copy its key to a new one. Always create a new request for a call that isn't a retry.
@@ -24,23 +35,26 @@ import (
 // [*connect.Error] and an [*idem.Error] in the call's error. When a function that idem runs returns
 // such an error with [idem.ErrInProgress], it counts as a transient failure.
 //
-// If an option is invalid, every call fails with an [*idem.Error] whose reason is [idem.ErrConfig].
-func ClientInterceptor(opts ...ClientOption) connect.Interceptor {
-	header, invalid := rpc.ClientKeyEntry("idemconnect", opts)
+// ClientInterceptor returns [idem.ErrConfig] if an option is invalid, or if procedures is empty or has a
+// name that isn't a unary procedure of an imported proto file.
+func ClientInterceptor(procedures Procedures, opts ...ClientOption) (connect.Interceptor, error) {
+	keys, err := rpc.NewClientKeys("idemconnect", procedures, opts)
+	if err != nil {
+		return nil, err
+	}
 	return connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
 		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-			if invalid != nil {
-				return nil, invalid
-			}
-			if req.Spec().IsClient && len(req.Header().Values(header)) == 0 {
-				key, err := enlist.OutgoingKey(ctx)
+			if req.Spec().IsClient && len(req.Header().Values(keys.Header)) == 0 {
+				key, err := keys.For(ctx, req.Spec().Procedure)
 				if err != nil {
 					return nil, err
 				}
-				req.Header().Set(header, key)
+				if key != "" {
+					req.Header().Set(keys.Header, key)
+				}
 			}
 			res, err := next(ctx, req)
 			return res, rpc.WithReason(err, protocol{}.Status(err))
 		}
-	})
+	}), nil
 }

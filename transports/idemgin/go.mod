@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/gin-gonic/gin v1.13.0
-	github.com/idem-go/idem v0.0.0-20270109061833-11453bd3c1c4
+	github.com/idem-go/idem v0.0.0-20270109232357-0ccfd5ca815f
 )
 
 require (

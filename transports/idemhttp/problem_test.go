@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/suites/refusals"
 )
 
@@ -49,4 +51,19 @@ func TestEveryReasonHasItsRecordedResponseFromWriteError(t *testing.T) {
 		slog.SetDefault(logger)
 		return describeProblem(func(w http.ResponseWriter, r *http.Request) { WriteError(w, r, err) })
 	})
+}
+
+func TestPendingCallIsLoggedOnlyIfItsRunFailed(t *testing.T) {
+	t.Parallel()
+	var logged testenv.Log
+	c := config{logger: logged.Logger()}
+	for _, err := range []*idem.Error{
+		{Reason: idem.ErrPending}, // as from ResultOf
+		{Reason: idem.ErrPending, Err: &idem.Waiting{}},
+		{Reason: idem.ErrPending, Detail: "no reply"},
+	} {
+		describeProblem(func(w http.ResponseWriter, r *http.Request) { c.writeCallError(w, r, "k", err) })
+	}
+	logged.WantLines(t, 1, "the request is pending")
+	logged.WantLines(t, 1, "no reply")
 }

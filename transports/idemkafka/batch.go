@@ -144,7 +144,7 @@ func (h consumer) handleUntilDone(ctx context.Context, b *batch, r *kgo.Record) 
 	var d idemqueue.Decision
 	for try := 1; ctx.Err() == nil && holdsMessage(); try++ {
 		if d.Action != idemqueue.DeadLetter { // don't rerun the handler just because deadLetter failed
-			d = deadletter.ForRedelivery(h.handle(handlerCtx, r)) // Kafka doesn't mark redeliveries
+			d = h.handle(handlerCtx, r)
 		}
 		if d.Action == idemqueue.Ack {
 			return true

@@ -26,9 +26,9 @@ func (s *Store) Steps(_ context.Context, p driver.StepsParams) (driver.StepsResu
 }
 
 func (s *Store) steps(k driver.Key, generation int64) (steps []driver.Step) {
-	for _, r := range s.Records {
+	for own, r := range s.Records {
 		if r.Step != nil && r.Step.Key == k && r.Step.Generation == generation {
-			steps = append(steps, driver.Step{Name: r.Step.Name, CompletedAt: r.EndedAt})
+			steps = append(steps, driver.Step{Name: r.Step.Name, CompletedAt: r.EndedAt, Key: own})
 		}
 	}
 	return steps

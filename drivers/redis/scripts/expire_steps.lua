@@ -13,8 +13,9 @@ for i = 3, #ARGV do
   records[ARGV[i]] = KEYS[i + 2]
 end
 
-local list, longest = redis.call('HGETALL', KEYS[2]), '0'
+local list, longest, finished = redis.call('HGETALL', KEYS[2]), '0', {}
 for i = 1, #list, 2 do
+  finished[list[i]] = true
   local step, millis = records[list[i]], string.match(list[i + 1], '^%d+')
   if not step or redis.call('PEXPIRE', step, millis) == 0 then
     return {REFUSED}
@@ -25,5 +26,11 @@ for i = 1, #list, 2 do
 end
 if redis.call('PEXPIRE', KEYS[2], longest) == 0 or redis.call('ZREM', KEYS[4], ARGV[2]) == 0 then
   return {REFUSED}
+end
+local begun = redis.call('HGETALL', KEYS[3])
+for i = 1, #begun, 2 do
+  if not finished[begun[i]] then -- the list stays, so that Forget finds this step
+    return {OK, 1}
+  end
 end
 return {OK, redis.call('PEXPIRE', KEYS[3], 0)}

@@ -22,8 +22,11 @@ var ofLookups = map[string]scenario{
 
 type sendFunc = func(ctx context.Context, key string) (string, error)
 
-// chargeStep has a lookup, except in a release without them.
-var chargeStep = ordinaryChargeStep
+func chargeStep(ctx context.Context, purpose string, send sendFunc) (string, error) {
+	provider := idem.Provider{KeyPurpose: purpose, Deduplicates: true, SearchLag: time.Hour}
+	cannotSearch := func(context.Context, string) (string, bool, error) { return "", false, context.DeadlineExceeded }
+	return idem.StepWithLookup(ctx, "charge", provider, send, cannotSearch)
+}
 
 func ordinaryChargeStep(ctx context.Context, purpose string, send sendFunc) (string, error) {
 	return idem.Step(ctx, "charge", func(ctx context.Context) (string, error) { return send(ctx, stepKey(ctx, purpose)) })
@@ -51,16 +54,21 @@ func (p *play) payUntilDone(window time.Duration, fn func(context.Context) (stri
 	op := p.operation(idem.AtLeastOnce, idem.WithRetention(idem.RetainForever), idem.WithRerunWindow(window))
 	pay := value(idem.Wrap(op, "pay", keyOf, func(ctx context.Context, _ string) (string, error) { return fn(ctx) }, idem.UntilDone()))
 	return op, func(ctx context.Context) string {
-		switch _, err := pay(ctx, p.key); {
-		case err == nil:
-			return "paid"
-		case errors.As(err, new(*idem.ReplayedError)):
-			return "failed"
-		case errors.Is(err, idem.ErrOutcomeUnknown):
-			return "unknown"
-		default:
-			return "unfinished"
-		}
+		_, err := pay(ctx, p.key)
+		return outcomeOf(err)
+	}
+}
+
+func outcomeOf(err error) string {
+	switch {
+	case err == nil:
+		return "paid"
+	case errors.As(err, new(*idem.ReplayedError)):
+		return "failed"
+	case errors.Is(err, idem.ErrOutcomeUnknown):
+		return "unknown"
+	default:
+		return "unfinished"
 	}
 }
 

@@ -323,7 +323,7 @@ func (b *bank) start(keys, ledger driver.Driver) {
 	byID := idem.KeyOf(func(id string) string { return id })
 	b.wrapped[billed], err = idem.Wrap(b.operations[billed], billScope, byID, b.charge)
 	testenv.Must(t, err)
-	b.wrapped[billedResumably], err = idem.Wrap(b.operations[billedResumably], billScope, byID, b.chargeInSteps, idem.Resumable())
+	b.wrapped[billedResumably], err = idem.Wrap(b.operations[billedResumably], billScope, byID, b.chargeInSteps, idem.Resumable(), idem.WithConcurrentResumes(2))
 	testenv.Must(t, err)
 	b.billLater, err = idem.Later(b.operations[billedLater], billScope, byID, func(ctx context.Context, id string) error {
 		return testenv.ErrorOf(b.charge(ctx, id))

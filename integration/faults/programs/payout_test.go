@@ -20,7 +20,7 @@ import (
 type payoutKind int
 
 const (
-	resumed         payoutKind = iota // as in docs/how-to/use-steps-and-jobs.md
+	resumed         payoutKind = iota // as in docs/how-to/build-a-saga.md
 	reconciled                        // the same under AtMostOnce
 	scheduled                         // it is a function of Later
 	nested                            // inside a request, with WithOuterScope; its client repeats it
@@ -146,7 +146,7 @@ func (p *payout) drawTrouble() {
 	p.notef("trouble: %+v", p.trouble)
 }
 
-// payOut is the function of docs/how-to/use-steps-and-jobs.md. It returns the ID of the payout.
+// payOut is the function of docs/how-to/build-a-saga.md. It returns the ID of the payout.
 func (b *bank) payOut(ctx context.Context, id string) (_ string, err error) {
 	p := b.payouts[id]
 	defer func() {

@@ -17,7 +17,7 @@ import (
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/integration/internal/mongotest"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
@@ -382,7 +382,7 @@ func (u *unreliable) Claim(ctx context.Context, p driver.ClaimParams) (driver.Cl
 
 	if client.arrives {
 		res, _ := u.Driver.Claim(ctx, p)
-		if res.Decision == driver.DecisionClaimed && owner.IsWindowHold(p.Owner) {
+		if res.Decision == driver.DecisionClaimed && callstate.ParseOwner(p.Owner).IsHold() {
 			u.payments[p.Key.ID].loseHold()
 		}
 	}

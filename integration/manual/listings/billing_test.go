@@ -10,11 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jmoiron/sqlx"
 	"github.com/riverqueue/river/rivertype"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
+	idemsql "github.com/idem-go/idem/drivers/sql"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/fakes/forgetful"
 	"github.com/idem-go/idem/internal/testenv/stores"
 	"github.com/idem-go/idem/transports/idemqueue"
@@ -37,60 +40,70 @@ func (payFunc) Find(context.Context, string) (string, bool, error) {
 	return "", false, forgetful.ErrTimeout
 }
 
-// biller has the guide's function, and the payment that it saved for each customer.
+// biller has the guide's function, and a table with the payment that it saved for each customer.
 type biller struct {
-	renew func(context.Context, Renewal) (bool, error)
+	renewOn func(ledger *idem.Operation) func(context.Context, Renewal) (bool, error)
+	db      *sqlx.DB
+	store   driver.Driver
 
-	mu       sync.Mutex
-	price    int64
-	invoices map[string]string
+	mu    sync.Mutex
+	price int64
 }
 
 // newBiller returns a biller whose price rises each time that it's read.
-func newBiller(provider payFunc) *biller {
-	b := &biller{invoices: map[string]string{}}
+func newBiller(t *testing.T, provider payFunc) *biller {
+	t.Helper()
+	b := &biller{db: sqlx.NewDb(bubbledb.New(t), "sqlite")}
+	b.db.MustExec("CREATE TABLE invoices (customer TEXT PRIMARY KEY, payment TEXT)")
+	var err error
+	b.store, err = idemsql.Open(t.Context(), b.db)
+	testenv.Must(t, err)
 	amountDue := func(context.Context, Renewal) (int64, error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.price++
 		return b.price, nil
 	}
-	saveInvoice := func(_ context.Context, r Renewal, payment string, _ bool) error {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.invoices[r.Customer] = payment
-		return nil
+	saveInvoice := func(ctx context.Context, tx *sqlx.Tx, r Renewal, payment string, _ bool) error {
+		return testenv.ErrorOf(tx.ExecContext(ctx, "INSERT INTO invoices VALUES (?, ?)", r.Customer, payment))
 	}
 
-	renew := func(ctx context.Context, r Renewal) (paid bool, err error) {
-		ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-		defer cancel()
+	b.renewOn = func(ledger *idem.Operation) func(context.Context, Renewal) (bool, error) {
+		renew := func(ctx context.Context, r Renewal) (paid bool, err error) {
+			ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+			defer cancel()
 
-		cents, err := idem.Step(ctx, "price", func(ctx context.Context) (int64, error) {
-			return amountDue(ctx, r)
-		})
-		if err != nil || cents == 0 {
-			return false, err
+			cents, err := idem.Step(ctx, "price", func(ctx context.Context) (int64, error) {
+				return amountDue(ctx, r)
+			})
+			if err != nil || cents == 0 {
+				return false, err
+			}
+			cards := idem.Provider{KeyPurpose: "provider", Deduplicates: true, SearchLag: time.Hour}
+			send := func(ctx context.Context, key string) (string, error) { return provider.Pay(ctx, key, cents) }
+			payment, err := idem.StepWithLookup(ctx, "charge", cards, send, provider.Find)
+			if err != nil && !errors.Is(err, ErrDeclined) {
+				return false, err
+			}
+			paid = err == nil
+			return idem.StepOn(ctx, ledger, "save", idemsql.InTx(func(ctx context.Context, tx *sqlx.Tx) (bool, error) {
+				return paid, saveInvoice(ctx, tx, r, payment, paid)
+			}))
 		}
-		cards := idem.Provider{KeyPurpose: "provider", Deduplicates: true, SearchLag: time.Hour}
-		send := func(ctx context.Context, key string) (string, error) { return provider.Pay(ctx, key, cents) }
-		payment, err := idem.StepWithLookup(ctx, "charge", cards, send, provider.Find)
-		if err != nil && !errors.Is(err, ErrDeclined) {
-			return false, err
-		}
-		paid = err == nil
-		return idem.Step(ctx, "save", func(ctx context.Context) (bool, error) {
-			return paid, saveInvoice(ctx, r, payment, paid)
-		})
+		return renew
 	}
-	b.renew = renew
 	return b
 }
 
 // runHour starts a new process, which enqueues the renewals and retries whatever is due.
-func (b *biller) runHour(t *testing.T, store driver.Driver, due ...Renewal) *idem.Operation {
+func (b *biller) runHour(t *testing.T, due ...Renewal) *idem.Operation {
 	t.Helper()
-	renew := b.renew
+	store := b.store
+	var ledger *idem.Operation
+	var err error
+	renew := func(ctx context.Context, r Renewal) (bool, error) { return b.renewOn(ledger)(ctx, r) }
+	ledger, err = idem.New("ledger", store, idem.ExactlyOnce)
+	testenv.Must(t, err)
 	billing, err := idem.New("billing", store, idem.AtLeastOnce,
 		idem.WithRetention(idem.RetainForever),
 		idem.WithRerunWindow(23*time.Hour),
@@ -116,12 +129,24 @@ func (b *biller) runHour(t *testing.T, store driver.Driver, due ...Renewal) *ide
 	return billing
 }
 
+func (b *biller) invoices(t *testing.T) map[string]string {
+	t.Helper()
+	var rows []struct {
+		Customer string `db:"customer"`
+		Payment  string `db:"payment"`
+	}
+	testenv.Must(t, b.db.Select(&rows, "SELECT customer, payment FROM invoices"))
+	payments := map[string]string{}
+	for _, row := range rows {
+		payments[row.Customer] = row.Payment
+	}
+	return payments
+}
+
 func (b *biller) wantInvoices(t *testing.T, want map[string]string) {
 	t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !maps.Equal(b.invoices, want) {
-		t.Errorf("got the invoices %v, want %v", b.invoices, want)
+	if got := b.invoices(t); !maps.Equal(got, want) {
+		t.Errorf("got the invoices %v, want %v", got, want)
 	}
 }
 
@@ -133,7 +158,7 @@ func TestBillingRunRenewsEachCustomerOnceWithinTheProvidersLimit(t *testing.T) {
 		var mu sync.Mutex
 		var running, most int
 		amounts, provider := map[string]int64{}, new(forgetful.Provider)
-		b := newBiller(func(key string, cents int64) (string, error) {
+		b := newBiller(t, func(key string, cents int64) (string, error) {
 			mu.Lock()
 			running++
 			most = max(most, running)
@@ -153,18 +178,17 @@ func TestBillingRunRenewsEachCustomerOnceWithinTheProvidersLimit(t *testing.T) {
 			return provider.Charge(key)
 		})
 
-		store := stores.Memory(t)
 		var renewals []Renewal
 		for i := range customers {
 			renewals = append(renewals, Renewal{Month: "2027-01", Customer: strconv.Itoa(i)})
 		}
 		for _, pause := range []time.Duration{0, 0, 15 * 24 * time.Hour, 15 * 24 * time.Hour} {
 			time.Sleep(pause)
-			b.runHour(t, store, renewals...)
+			b.runHour(t, renewals...)
 		}
 		provider.WantCharges(t, customers-1)
-		if most != 10 || len(b.invoices) != customers {
-			t.Errorf("got %d invoices, and up to %d charges at once; want %d and 10", len(b.invoices), most, customers)
+		if most != 10 || len(b.invoices(t)) != customers {
+			t.Errorf("got %d invoices, and up to %d charges at once; want %d and 10", len(b.invoices(t)), most, customers)
 		}
 	})
 }
@@ -172,19 +196,19 @@ func TestBillingRunRenewsEachCustomerOnceWithinTheProvidersLimit(t *testing.T) {
 func TestRenewalThatOutlastsItsWindowBlocksNoOtherAndContinuesOnceItsStepIsSettled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		ctx, store, isDown := t.Context(), stores.Memory(t), true
-		b := newBiller(func(string, int64) (string, error) {
+		ctx, isDown := t.Context(), true
+		b := newBiller(t, func(string, int64) (string, error) {
 			if isDown {
 				return "", forgetful.ErrTimeout
 			}
 			return "new payment", nil
 		})
 		for range 3 * 24 {
-			b.runHour(t, store, annsRenewal)
+			b.runHour(t, annsRenewal)
 		}
 
 		isDown = false
-		billing := b.runHour(t, store, annsRenewal, Renewal{Month: "2027-01", Customer: "bob"})
+		billing := b.runHour(t, annsRenewal, Renewal{Month: "2027-01", Customer: "bob"})
 		b.wantInvoices(t, map[string]string{"bob": "new payment"})
 
 		key, scope := idem.JoinKey(annsRenewal.Month, annsRenewal.Customer), idem.WithScope("renew")
@@ -195,7 +219,7 @@ func TestRenewalThatOutlastsItsWindowBlocksNoOtherAndContinuesOnceItsStepIsSettl
 		}
 		testenv.Must(t, billing.Resolve(ctx, key, idem.Succeeded("found payment"), scope, idem.AtStep("charge"), unchanged()))
 		testenv.Must(t, billing.Resolve(ctx, key, idem.NotRun(), scope, unchanged()))
-		b.runHour(t, store, annsRenewal)
+		b.runHour(t, annsRenewal)
 		b.wantInvoices(t, map[string]string{"ann": "found payment", "bob": "new payment"})
 	})
 }

@@ -90,7 +90,7 @@ func TestEachPartialRefundIsPaidOnceAfterTheProviderForgotItsKey(t *testing.T) {
 
 func TestOldOrderIsGivenUpOnlyIfItWasNotCharged(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "call-a-provider.md", "charge_test.go", "order.PlacedAt")
+	wantListings(t, "adapt-a-payment.md", "charge_test.go", "order.PlacedAt")
 	type PlacedOrder struct {
 		ID       string
 		PlacedAt time.Time
@@ -126,11 +126,11 @@ func TestOldOrderIsGivenUpOnlyIfItWasNotCharged(t *testing.T) {
 	}
 }
 
-// See "A payment that's still processing" in call-a-provider.md.
-func TestProcessingPaymentEndsWithinTheWindowOnlyIfChargeFetchesIt(t *testing.T) {
+// The manual recommended this before idem.Waiting existed.
+func TestProcessingPaymentThatReturnsAnOrdinaryErrorEndsWithinTheWindow(t *testing.T) {
 	t.Parallel()
 	errProcessing := errors.New("the payment is processing")
-	for fetches, want := range map[bool]error{true: nil, false: idem.ErrPending} {
+	for _, fetches := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			s, succeedsAt := newCardShop(t), time.Now().Add(time.Hour)
 			fetch := func(context.Context, string) (Receipt, bool, error) {
@@ -154,11 +154,9 @@ func TestProcessingPaymentEndsWithinTheWindowOnlyIfChargeFetchesIt(t *testing.T)
 
 			wantError(t, testenv.ErrorOf(pay(t.Context(), "order-7")), idem.ErrPending)
 			resumeAfter(t, 0, s.payments)
-			if _, err := s.payments.ResultOf[Receipt](t.Context(), "charge", "order-7"); !errors.Is(err, want) {
-				t.Errorf("if Charge fetches the payment (%t), got %v, want %v", fetches, err, want)
+			if _, err := s.payments.ResultOf[Receipt](t.Context(), "charge", "order-7"); err != nil {
+				t.Errorf("if Charge fetches the payment (%t), got %v, want it paid", fetches, err)
 			}
-			resumeAfter(t, forgetful.KeyLifetime, s.payments)
-			testenv.Must(t, testenv.ErrorOf(s.payments.ResultOf[Receipt](t.Context(), "charge", "order-7")))
 		})
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
-// See "Stores and guarantees" in rename-a-key.md. Each attempt reaches another version, and only
+// See "Stores and guarantees" in deploy-a-change.md. Each attempt reaches another version, and only
 // the last one is late.
 func TestRerunWindowProtectsALateRetryOnlyIfDeployedAsTheGuideSays(t *testing.T) {
 	t.Parallel()

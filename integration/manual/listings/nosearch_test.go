@@ -26,7 +26,7 @@ func (b *bankWithoutSearch) Pay(_ context.Context, reference string, _ int64) (s
 
 func TestPayoutWithoutASearchIsSentAgainOnlyIfAnOperatorSaysSo(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "use-steps-and-jobs.md", "nosearch_test.go", `idem.New("transfers"`, "idem.On(transfers)")
+	wantListings(t, "build-a-saga.md", "nosearch_test.go", `idem.New("transfers"`, "idem.On(transfers)")
 	for name, test := range map[string]struct {
 		finding      idem.Outcome
 		wantErr      error

@@ -24,7 +24,7 @@ type Payout struct {
 
 var annsPayout = Payout{Customer: "ann", Key: "p7", Cents: 500}
 
-// payoutProvider gives a provider the method that use-steps-and-jobs.md uses.
+// payoutProvider gives a provider the method that build-a-saga.md uses.
 type payoutProvider struct{ *forgetful.Provider }
 
 func (p payoutProvider) Pay(_ context.Context, key string, _ int64) (string, error) {
@@ -91,7 +91,7 @@ func startSaga(ctx context.Context, t *testing.T, store driver.Driver, provider 
 // it.
 func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "use-steps-and-jobs.md", "saga_test.go", "func payOut(", `idem.New("payouts"`)
+	wantListings(t, "build-a-saga.md", "saga_test.go", "func payOut(", `idem.New("payouts"`)
 	synctest.Test(t, func(t *testing.T) {
 		account, provider := newAccount(t), payoutProvider{new(forgetful.Provider)}
 		account.deposit(t, 3*annsPayout.Cents)
@@ -108,7 +108,7 @@ func TestSagaGuideDoesNotPayALateRetryThatComesBeforeResume(t *testing.T) {
 	})
 }
 
-// See "Sagas with a reconciler" in use-steps-and-jobs.md.
+// See "Sagas with a reconciler" in build-a-saga.md.
 func TestResumeReconcilesAfterA21HourWindowButNotAfterA23HourOne(t *testing.T) {
 	t.Parallel()
 	for window, want := range map[time.Duration]bool{21 * time.Hour: true, 23 * time.Hour: false} {

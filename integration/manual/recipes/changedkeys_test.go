@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows the advice that changes a key or a scope, most of which is in rename-a-key.md.
+// This file follows the advice that changes a key or a scope, most of which is in deploy-a-change.md.
 
 import (
 	"context"

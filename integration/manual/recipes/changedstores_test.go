@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows the advice under "Stores and guarantees" in rename-a-key.md.
+// This file follows the advice under "Stores and guarantees" in deploy-a-change.md.
 
 import (
 	"context"

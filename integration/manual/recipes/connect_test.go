@@ -41,7 +41,7 @@ func servingConnectWith[Request any](procedure string, former idem.Option, opts 
 		protect := must(idemconnect.Interceptor(map[string]*idem.Operation{procedure: p.ordersOpWithFormerKey(former)}, logged...))
 		transport := handlerTransport{connect.NewUnaryHandler(procedure, pay, connect.WithInterceptors(protect))}
 		client := connect.NewClient[Request, testpb.SimpleResponse](&http.Client{Transport: transport}, "http://localhost"+procedure,
-			connect.WithInterceptors(idemconnect.ClientInterceptor()))
+			connect.WithInterceptors(must(idemconnect.ClientInterceptor(idemconnect.ForAllProcedures()))))
 
 		return func(ctx context.Context, order string) (string, error) {
 			request := connect.NewRequest(new(Request))

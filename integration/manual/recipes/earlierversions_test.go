@@ -1,6 +1,6 @@
 package recipes_test
 
-// idemtest's own tests cover the rows of rename-a-key.md, except for these, which need other
+// idemtest's own tests cover the rows of deploy-a-change.md, except for these, which need other
 // libraries.
 
 import (

@@ -105,7 +105,7 @@ func TestResolvedJobRunsNoMore(t *testing.T) {
 	}
 }
 
-// See "Providers without idempotency keys" in call-a-provider.md.
+// See "Send a request at most once" in pay-without-untildone.md.
 func TestJobContinuesFromItsSettledEmail(t *testing.T) {
 	t.Parallel()
 	for f, flags := range map[fault][]string{crash: {"--succeeded", "null"}, lostReply: {"--succeeded", "null"}, lostRequest: {"--not-run"}} {

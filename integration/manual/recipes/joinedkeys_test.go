@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows the advice on splitting a joined key in rename-a-key.md.
+// This file follows the advice on splitting a joined key in deploy-a-change.md.
 
 import (
 	"errors"

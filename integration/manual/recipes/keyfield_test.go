@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows rename-a-key.md's advice for adding WithKeyField to a running service.
+// This file follows deploy-a-change.md's advice for adding WithKeyField to a running service.
 
 import (
 	"context"

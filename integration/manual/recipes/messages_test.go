@@ -136,7 +136,7 @@ func TestMessageAboutStepNamesKeepsTheFailedCallFromPayingAgain(t *testing.T) {
 				return nil
 			}, idem.On(invoices))
 		}
-		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "use-steps-and-jobs.md#name-the-steps")
+		expectAdvice(t, payBoth("pay", "pay"), "a renamed step runs again", "build-a-saga.md#name-the-steps")
 
 		if follows {
 			must(s.bank.pay("manually", "B"))
@@ -187,7 +187,7 @@ func TestMessageAboutAFormerKeyChargesEachCallerOnce(t *testing.T) {
 			return pay(customer, key, idem.WithScope(customer), idem.WithFingerprint(customer), wasUnscoped)
 		}
 		testenv.Must(t, pay("ann", "k"))
-		expectAdvice(t, payInScope("bob", "k"), "inspect the record", "don't forget it", "rename-a-key.md#if-the-deployment-adds-a-principal")
+		expectAdvice(t, payInScope("bob", "k"), "inspect the record", "don't forget it", "deploy-a-change.md#if-the-deployment-adds-a-principal")
 		expectAdvice(t, s.idem("show", "k"), "id of ann")
 
 		if follows {
@@ -228,7 +228,7 @@ func TestMessageAboutStepKeySparesACallThatSpansTheDeployment(t *testing.T) {
 			testenv.Must(t, payTwoSellers("finished", false))
 			s.bank.next(lostReply)
 			expect(t, "the unfinished call", payTwoSellers("unfinished", false), errTimeout)
-			expectAdvice(t, s.log.Lines("hazard"), "treats the second request as a duplicate", "rename-a-key.md#change-only-new-requests", "pay again")
+			expectAdvice(t, s.log.Lines("hazard"), "treats the second request as a duplicate", "deploy-a-change.md#change-only-new-requests", "pay again")
 
 			for range 2 {
 				for _, order := range []string{"finished", "unfinished", "new"} {
@@ -323,7 +323,7 @@ func TestMessageAboutTheGuaranteeForEnlistKeepsKeysFromExpiring(t *testing.T) {
 
 		opts := []idem.OperationOption{idem.WithOwnTransaction()}
 		_, err := idem.New("payments", e.store, idem.AtMostOnce, opts...)
-		expectAdvice(t, err, "switching can repeat effects", "rename-a-key.md#switch-a-route-to-enlist")
+		expectAdvice(t, err, "switching can repeat effects", "deploy-a-change.md#switch-a-route-to-enlist")
 
 		if follows {
 			opts = append(opts, idem.WithRetention(idem.RetainForever))

@@ -18,7 +18,7 @@ func (p payout) key() string { return idem.JoinKey(p.Customer, p.Key) }
 
 var teaPayout = payout{Customer: "ann", Key: "p7", Item: "tea"}
 
-// A saga is the one of use-steps-and-jobs.md, which reserves funds, pays, and then books or releases them.
+// A saga is the one of build-a-saga.md, which reserves funds, pays, and then books or releases them.
 type saga struct {
 	*process
 	payouts, ledgerOp *idem.Operation

@@ -1,6 +1,6 @@
 package recipes_test
 
-// These tests follow the row "Switch from AtMostOnce to a rerun window" in rename-a-key.md.
+// These tests follow the row "Switch from AtMostOnce to a rerun window" in deploy-a-change.md.
 
 import (
 	"context"

@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file checks the "Rolling" column in rename-a-key.md, by having old code retry the orders
+// This file checks the "Rolling" column in deploy-a-change.md, by having old code retry the orders
 // that new code began.
 
 import (

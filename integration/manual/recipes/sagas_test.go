@@ -56,7 +56,7 @@ func TestDoubleClickWithABackupCardPaysOnceOnlyIfTheIncrementIsConditional(t *te
 	}
 }
 
-// See "Finish the work without a client" in call-a-provider.md.
+// See "Pay through a provider without idempotency keys" in build-a-saga.md.
 func TestSagaContinuesFromItsSettledPayment(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -88,7 +88,7 @@ func TestSagaContinuesFromItsSettledPayment(t *testing.T) {
 	}
 }
 
-// See "When a call stays unfinished" in use-steps-and-jobs.md.
+// See "When a call stays unfinished" in build-a-saga.md.
 func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -127,7 +127,7 @@ func TestAbandonedSagaIsSettledWithTheCommand(t *testing.T) {
 	}
 }
 
-// use-steps-and-jobs.md tells operators to check their own tables, because idem show can miss a StepOn that
+// build-a-saga.md tells operators to check their own tables, because idem show can miss a StepOn that
 // committed.
 func TestStepThatCommittedJustBeforeACrashIsNotBookedAgain(t *testing.T) {
 	t.Parallel()
@@ -216,7 +216,7 @@ func TestCorruptedOutcomeIsReplacedWithoutRunningAgain(t *testing.T) {
 	expect(t, "the ledger", s.ledger(), "reserve, book")
 }
 
-// See "If the deployment adds a principal" in rename-a-key.md.
+// See "If the deployment adds a principal" in deploy-a-change.md.
 func TestCallerWhoMeetsAnotherCallersOldRecordUsesANewKey(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)

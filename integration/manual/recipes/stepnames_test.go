@@ -1,6 +1,6 @@
 package recipes_test
 
-// This file follows the advice in use-steps-and-jobs.md about renaming a step.
+// This file follows the advice in build-a-saga.md about renaming a step.
 
 import (
 	"context"

@@ -96,6 +96,7 @@ func harness(dsn string, newTable func(testing.TB) string, open opener) (h confo
 		return d
 	}
 
+	h.KnownFailures = map[string]string{"lasting/outcomes": "the driver's own tests have the clock for it"}
 	h.Open = func(tb testing.TB) driver.Driver {
 		tb.Helper()
 		return openAt(tb, dsn, newTable(tb))

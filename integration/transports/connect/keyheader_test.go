@@ -25,7 +25,7 @@ func TestNameOfTheKeyHeaderCanBeChanged(t *testing.T) {
 			}
 			s.call("pay-42", "500").wantProblem(t, codes.InvalidArgument, idemconnect.KeyMissing, false) // the key is in the default header
 
-			send := s.client([]idemconnect.ClientOption{idemconnect.WithKeyHeader("payment-key")})
+			send := s.client(interceptingAll(idemconnect.WithKeyHeader("payment-key")))
 			first, second := send(t.Context(), unary, nil, request("500")), send(t.Context(), unary, nil, request("500"))
 			if len(first.body) < 20 || len(second.body) < 20 || first.body == second.body {
 				t.Errorf("%s: two calls have the keys %q and %q, want different keys", protocol, first.body, second.body)
@@ -51,11 +51,8 @@ func TestInvalidNameOfTheKeyHeaderIsRefused(t *testing.T) {
 		} {
 			_, err := v.protect(map[string]*idem.Operation{unary: op}, nil, withKeyHeader(name))
 			wantConfigError(t, err, says, "WithKeyHeader")
-			send := s.client([]idemconnect.ClientOption{idemconnect.WithKeyHeader(name)})
-			wantConfigError(t, send(t.Context(), other, nil, request("500")).err, says, "WithKeyHeader")
-		}
-		if s.runs.Load() != 0 {
-			t.Errorf("%d calls were sent, want none", s.runs.Load())
+			_, err = v.client(s.server, s.protocol, interceptingAll(idemconnect.WithKeyHeader(name)))
+			wantConfigError(t, err, says, "WithKeyHeader")
 		}
 	})
 }

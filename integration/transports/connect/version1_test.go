@@ -54,10 +54,14 @@ func mount1[Req, Res any](mux *http.ServeMux, procedure string, handle handler, 
 	}, connect.WithRecover(recovered), connect.WithInterceptors(protect)))
 }
 
-func (version1) client(server *httptest.Server, protocol string, intercept []idemconnect.ClientOption) invoker {
+func (version1) client(server *httptest.Server, protocol string, intercept *interceptor) (invoker, error) {
 	opts := map[string][]connect.ClientOption{"json": {connect.WithProtoJSON()}, "grpc": {connect.WithGRPC()}, "grpcweb": {connect.WithGRPCWeb()}}[protocol]
 	if intercept != nil {
-		opts = append(opts, connect.WithInterceptors(idemconnect.ClientInterceptor(intercept...)))
+		addKeys, err := idemconnect.ClientInterceptor(intercept.procedures, intercept.opts...)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, connect.WithInterceptors(addKeys))
 	}
 	return func(ctx context.Context, procedure string, header http.Header, request proto.Message) answer {
 		url := server.URL + procedure
@@ -68,7 +72,7 @@ func (version1) client(server *httptest.Server, protocol string, intercept []ide
 			return call1(ctx, connect.NewClient[pb.ReconnectParams, pb.Empty](server.Client(), url, opts...), header, request)
 		}
 		return call1(ctx, connect.NewClient[pb.SimpleRequest, pb.SimpleResponse](server.Client(), url, opts...), header, request.(*pb.SimpleRequest))
-	}
+	}, nil
 }
 
 func call1[Req, Res any](ctx context.Context, client *connect.Client[Req, Res], header http.Header, message *Req) answer {
@@ -108,8 +112,10 @@ func (version1) keyOptions(procedure string) []idem.KeyOption {
 func TestVersion1RequestThatIsSentAgainKeepsItsKey(t *testing.T) {
 	t.Parallel()
 	s := serve(t, version1{}, operation(t, idem.AtLeastOnce))
+	addKeys, err := idemconnect.ClientInterceptor(idemconnect.ForProcedures(unary))
+	testenv.Must(t, err)
 	client := connect.NewClient[pb.SimpleRequest, pb.SimpleResponse](s.server.Client(), s.server.URL+unary,
-		connect.WithInterceptors(idemconnect.ClientInterceptor()))
+		connect.WithInterceptors(addKeys))
 	req := connect.NewRequest(request("500"))
 	for range 2 {
 		testenv.Must(t, testenv.ErrorOf(client.CallUnary(t.Context(), req)))

@@ -18,7 +18,6 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
-	"github.com/idem-go/idem/transports/idemconnect"
 	"github.com/idem-go/idem/transports/idemconnect2"
 )
 
@@ -66,13 +65,17 @@ func recover2(next connect.ServerFunc) connect.ServerFunc {
 	}
 }
 
-func (v version2) client(server *httptest.Server, protocol string, intercept []idemconnect.ClientOption) invoker {
+func (v version2) client(server *httptest.Server, protocol string, intercept *interceptor) (invoker, error) {
 	opts := map[string][]connecthttp.Option{
 		"json": {connecthttp.WithProtoJSON()}, "grpc": {connecthttp.WithGRPC()}, "grpcweb": {connecthttp.WithGRPCWeb()},
 	}[protocol]
 	var interceptors []connect.ClientInterceptor
 	if intercept != nil {
-		interceptors = append(interceptors, idemconnect2.ClientInterceptor(intercept...))
+		addKeys, err := idemconnect2.ClientInterceptor(intercept.procedures, intercept.opts...)
+		if err != nil {
+			return nil, err
+		}
+		interceptors = append(interceptors, addKeys)
 	}
 	client := connect.NewClient(connecthttp.NewTransport(server.Client(), server.URL, opts...), interceptors...)
 
@@ -84,7 +87,7 @@ func (v version2) client(server *httptest.Server, protocol string, intercept []i
 		message := new(pb.SimpleResponse)
 		err := client.CallUnary(ctx, connect.Spec{Procedure: procedure}, request, message)
 		return newAnswer(v, message, call.ResponseHeader().Get(idemconnect2.ReplayedHeader), err)
-	}
+	}, nil
 }
 
 func (version2) newError(code codes.Code, message string, cause error) error {
@@ -110,7 +113,9 @@ func (version2) keyOptions(procedure string) []idem.KeyOption {
 func TestVersion2CallsThatShareAContextHaveTheirOwnKeys(t *testing.T) {
 	t.Parallel()
 	s := serve(t, version2{}, operation(t, idem.AtLeastOnce))
-	client := connect.NewClient(connecthttp.NewTransport(s.server.Client(), s.server.URL), idemconnect2.ClientInterceptor())
+	addKeys, err := idemconnect2.ClientInterceptor(idemconnect2.ForProcedures(unary))
+	testenv.Must(t, err)
+	client := connect.NewClient(connecthttp.NewTransport(s.server.Client(), s.server.URL), addKeys)
 	ctx, call := connect.NewClientContext(t.Context())
 	call.RequestHeader().Set("Authorization", "ann")
 	for range 2 {

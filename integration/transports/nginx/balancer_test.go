@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -107,4 +110,33 @@ func TestFailureThatTheServiceAnswersNeverRunsAgainUnderAtMostOnce(t *testing.T)
 		wantAnswer(t, pay(t, g), answer{status: status, body: "booking 1"})
 		wantAnswer(t, pay(t, g), wantRetry)
 	}
+}
+
+func TestServicesMarkPassesTheBalancerUnlessItIsAnotherBalancers(t *testing.T) {
+	t.Parallel()
+	for status, wantRetry := range map[int]answer{
+		http.StatusServiceUnavailable: {status: http.StatusServiceUnavailable, body: "request 2"},
+		http.StatusBadGateway:         unknown,
+	} {
+		var requests atomic.Int32
+		instance := service(t, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Idempotency-Unreached", r.Header.Get("Idempotency-Fence"))
+			http.Error(w, fmt.Sprint("request ", requests.Add(1)), status)
+		})
+		g := gateway(t, balancer(t, instance, instance), "policy: {principal: none, guarantee: at-most-once}")
+		wantAnswer(t, pay(t, g), answer{status: status, body: "request 1"})
+		wantAnswer(t, pay(t, g), wantRetry)
+	}
+}
+
+func TestPaymentThatMaintenanceRefusedRunsAfterwards(t *testing.T) {
+	t.Parallel()
+	instance, flag := booking(t, confirm), filepath.Join(t.TempDir(), "maintenance")
+	config := strings.ReplaceAll(fromExample(t, ofBalancer), "/etc/nginx/maintenance", flag)
+	g := gateway(t, balancerWith(t, config, instance, instance), "policy: {principal: none, guarantee: at-most-once}")
+
+	testenv.Must(t, os.WriteFile(flag, nil, 0o600))
+	wantAnswer(t, pay(t, g), answer{status: http.StatusServiceUnavailable})
+	testenv.Must(t, os.Remove(flag))
+	wantAnswer(t, pay(t, g), answer{status: http.StatusOK, body: "booking 1"})
 }

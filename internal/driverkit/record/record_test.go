@@ -9,7 +9,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/driverkit/record"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 )
 
 // The conformance suite tests the rules through the drivers. These tests cover what it cannot
@@ -244,7 +244,9 @@ func TestRequeuedDeadLetterWaitsWithItsInputUnderTheSameFence(t *testing.T) {
 
 func TestExpiredClaimShowsItsLifeOnlyOnceItsWindowEnded(t *testing.T) {
 	t.Parallel()
-	windowed := func(r *record.Record) { r.Owner = owner.WithWindow("web-1", time.Millisecond) }
+	windowed := func(r *record.Record) {
+		r.Owner = callstate.Owner{Description: "web-1", Window: time.Millisecond}.String()
+	}
 	for name, c := range map[string]struct {
 		record record.Record
 		want   time.Duration

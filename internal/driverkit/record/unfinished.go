@@ -39,10 +39,7 @@ func (r *Record) ShowUnfinished(k driver.Key, c Clock) driver.UnfinishedKey {
 // Inspect describes the record, following the contract of [driver.Inspector.Inspect].
 func (r *Record) Inspect(p *driver.InspectParams, c Clock) (res driver.InspectResult) {
 	res.Record, res.Found = r.Show(p.Key, c)
-	if p.Unfinished && res.Record.State == driver.StateUncertain {
-		res.Input = r.Input()
-	}
-	if !p.Unfinished || !res.Record.Unfinished {
+	if !p.Unfinished || !res.Record.Unfinished && res.Record.State != driver.StateUncertain {
 		return res
 	}
 

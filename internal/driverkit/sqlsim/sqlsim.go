@@ -74,8 +74,8 @@ const InvalidStatement = "SELECT idemtest_simulated_outage"
 // names.
 type Holder struct{ held Simulator }
 
-// Hold returns a holder of s.
-func Hold(s Simulator) Holder { return Holder{held: s} }
+// NewHolder returns a holder of s.
+func NewHolder(s Simulator) Holder { return Holder{held: s} }
 
 func (h Holder) simulator() Simulator { return h.held }
 

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 )
 
 func TestDeclineCannotBecomeASuccessUnlessTheLastRunCertainlyBeganBeforeIt(t *testing.T) {
 	t.Parallel()
 	settledAt := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
-	step := driver.Record{State: driver.StateCompleted, Attempt: 2, Owner: owner.SettledStep, CompletedAt: settledAt}
+	step := driver.Record{State: driver.StateCompleted, Attempt: 2, Owner: callstate.SettledStep.Owner(), CompletedAt: settledAt}
 	declined := []driver.Step{{Name: ListedName("pay", true), CompletedAt: settledAt}}
 
 	for runBegan, wantRefusal := range map[time.Duration]bool{-time.Millisecond: false, 0: true, time.Millisecond: true} {

@@ -1,5 +1,5 @@
 // Package steprecord describes how a step is stored, and lets an operator settle one that didn't
-// finish. Package steps builds on it to run steps, and the operators' tools use it without a run.
+// finish. Package call builds on it to run steps, and the operators' tools use it without a run.
 package steprecord
 
 import (
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/driverkit/level"
 	"github.com/idem-go/idem/internal/engine"
 	"github.com/idem-go/idem/internal/format/identity"
 )
@@ -50,8 +51,8 @@ func NameInList(listed string) string { return strings.TrimSuffix(listed, failed
 const NestedOutcomeName = "idem.nested"
 
 // Finished returns the steps of a call's function that have an outcome, in any order.
-func Finished(ctx context.Context, keeper driver.StepKeeper, call *driver.Record) ([]driver.Step, error) {
-	res, err := engine.Once(ctx, keeper.Steps, driver.StepsParams{Key: call.Key, Generation: call.Generation})
+func Finished(ctx context.Context, d driver.Driver, call *driver.Record) ([]driver.Step, error) {
+	res, err := engine.Once(ctx, level.Of(d).StepKeeper.Steps, driver.StepsParams{Key: call.Key, Generation: call.Generation})
 	return slices.DeleteFunc(res.Steps, func(s driver.Step) bool { return s.Name == NestedOutcomeName || isMarker(s.Name) }), err
 }
 

@@ -188,14 +188,14 @@ func TestDeadLetterIsRequeuedInOneWriteIfTheStoreCan(t *testing.T) {
 		o := newOutbox(t, d)
 		o.call("e", errDeclined)
 		requeue := func(context.Context, driver.ResolveParams, []byte) (bool, error) { return c.applied, c.err }
-		err := admin.New(&staged{fullStore: d, Holder: traits.Hold(traits.Traits{Requeue: requeue})}, ignore).Retry(t.Context(), o.show("e"), why)
+		err := admin.New(&staged{fullStore: d, Holder: traits.NewHolder(traits.Traits{Requeue: requeue})}, ignore).Retry(t.Context(), o.show("e"), why)
 		if got := o.show("e").Status; !errors.Is(err, c.want) || got != admin.Failed {
 			t.Errorf("got %v and the status %s, want %v and no other write", err, got, c.want)
 		}
 	}
 }
 
-func TestBulkRetryNeedsAReasonAndADriverThatCorrects(t *testing.T) {
+func TestBulkRetryNeedsAReason(t *testing.T) {
 	t.Parallel()
 	d := stores.Memory(t)
 	o := newOutbox(t, d)
@@ -203,8 +203,6 @@ func TestBulkRetryNeedsAReasonAndADriverThatCorrects(t *testing.T) {
 	letters := deadLettersOf(t, o.Store)
 
 	testenv.WantMessage(t, testenv.ErrorOf(o.RetryDeadLetters(t.Context(), letters, admin.Reason{Who: "ann"})), "a reason")
-	older := admin.New(&staged{fullStore: d, limit: lacking(driver.FeatureCorrect)}, ignore)
-	testenv.WantMessage(t, testenv.ErrorOf(older.RetryDeadLetters(t.Context(), letters, why)), "cannot retry jobs")
 	if got := o.show("e").Status; got != admin.Failed {
 		t.Errorf("the job is %s, want it unchanged", got)
 	}
@@ -220,7 +218,7 @@ func TestBulkRetrySendsManyRequestsAtOnceOnlyIfTheStoreBatchesThem(t *testing.T)
 				requestsByTime    = map[time.Time]int{}
 				wasWarnedOfACrowd bool
 			)
-			d := &staged{fullStore: stores.Memory(t), Holder: traits.Hold(traits.Traits{
+			d := &staged{fullStore: stores.Memory(t), Holder: traits.NewHolder(traits.Traits{
 				BatchesRetries: func() bool { return batches }, ExpectCrowd: func() { wasWarnedOfACrowd = true },
 			})}
 			o := newOutbox(t, d.fullStore)
@@ -267,16 +265,6 @@ func TestRetryAllSkipsJobsThatAnOperatorMadeDueEvenBeyondAPage(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestBulkRetrySaysThatADriverCannotChangeRecordsAtAll(t *testing.T) {
-	t.Parallel()
-	d := &staged{fullStore: stores.Memory(t), limit: lacking(driver.FeatureCorrect)}
-	s := admin.New(&struct {
-		driver.Driver
-		driver.Lister
-	}{d, d}, ignore)
-	testenv.WantMessage(t, testenv.ErrorOf(s.RetryAll(t.Context(), "events", "publish", why)), "cannot change records")
 }
 
 func TestRetryThatStoppedHalfwayOnlyNeedsToStoreTheInput(t *testing.T) {

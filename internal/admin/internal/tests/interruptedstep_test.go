@@ -38,23 +38,6 @@ func TestOperatorIsToldNotToContinueIfAStepMayNotHaveBeenRecorded(t *testing.T) 
 	testenv.WantMessage(t, s.ResolveStep(t.Context(), show(t, s, "k"), f, why), "don't continue the call yet")
 }
 
-func TestSagaCanBeRecordedAsNotRunOnADriverThatCannotList(t *testing.T) {
-	t.Parallel()
-	d := spy.New(t)
-	stallAtSecondStep(t, d)
-	s := admin.New(&struct {
-		driver.Driver
-		driver.Inspector
-		driver.Resolver
-		driver.StepKeeper
-	}{d, d, d, d}, ignore)
-
-	r := show(t, s, "k")
-	review, err := s.Review(t.Context(), &r, admin.FoundNotRun(), admin.Attended)
-	testenv.Must(t, err)
-	testenv.Must(t, s.Resolve(t.Context(), r, review.Finding, why))
-}
-
 func TestPageOffersToSettleAStepOnlyUntilItsCallEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

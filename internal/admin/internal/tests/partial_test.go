@@ -89,7 +89,7 @@ func TestOverviewSaysWhichCountsCoverTheWholeStore(t *testing.T) {
 		{traits.Traits{FiltersLists: true}, 1, "3 unknown, 0+ dead, in [payments refunds]"},
 		{traits.Traits{IndexesUnknown: true, FiltersFailedJobs: true}, 1, whole},
 	} {
-		o, err := admin.New(inPagesOfTwo(t, traits.Hold(c.abilities)), ignore).Overview(t.Context(), c.size)
+		o, err := admin.New(inPagesOfTwo(t, traits.NewHolder(c.abilities)), ignore).Overview(t.Context(), c.size)
 		if got := countsIn(&o); err != nil || got != c.want {
 			t.Errorf("got %q and %v, want %q", got, err, c.want)
 		}
@@ -164,7 +164,7 @@ func TestBacklogHidesNoUnknownOutcomeAndIsCountedOnce(t *testing.T) {
 	for i := range records {
 		records[i] = driver.Record{Key: keyOfEvent(fmt.Sprint("event ", i)), State: driver.StateReleased, Unfinished: true}
 	}
-	abilities := traits.Hold(traits.Traits{FiltersLists: true, FiltersUnfinished: true})
+	abilities := traits.NewHolder(traits.Traits{FiltersLists: true, FiltersUnfinished: true})
 	d := &staged{Holder: abilities, fullStore: holding(t, append(records, unknownAt(keyIn("payments", "lost")))...)}
 
 	o, err := admin.New(d, ignore).Overview(t.Context(), 1)

@@ -11,7 +11,7 @@ import (
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
 	"github.com/idem-go/idem/internal/engine"
-	"github.com/idem-go/idem/internal/format/owner"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/protocol/steprecord"
 	"github.com/idem-go/idem/internal/testenv"
 )
@@ -61,7 +61,7 @@ func TestRetryOfAJobThatJustBeganIsRefused(t *testing.T) {
 func TestFindingIsRefusedIfTheCallRanOrEndedSinceItWasInspected(t *testing.T) {
 	t.Parallel()
 	windowed := rerunnable
-	windowed.Owner = owner.WithWindow("host", time.Minute)
+	windowed.Owner = callstate.Owner{Description: "host", Window: time.Minute}.String()
 	release := func(s *saga, run driver.ClaimParams) {
 		testenv.Must(s.t, testenv.ErrorOf(s.store.Release(s.t.Context(), driver.ReleaseParams{Key: run.Key, Token: run.Token, Keep: 24 * time.Hour, KeepOwner: true})))
 	}

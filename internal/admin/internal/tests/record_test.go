@@ -7,9 +7,9 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/admin"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/format/outcome"
 	"github.com/idem-go/idem/internal/format/outcome/envelope"
-	"github.com/idem-go/idem/internal/format/owner"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -39,7 +39,7 @@ func TestRecordBeganWithItsFirstRun(t *testing.T) {
 
 func TestExplanationSaysWhatIsKnownAboutTheLastRun(t *testing.T) {
 	t.Parallel()
-	hold := owner.WindowHold(noon.UnixMicro(), "host")
+	hold := callstate.Owner{Role: callstate.WindowHold, Description: "host", FirstRun: noon}.String()
 	for _, c := range []struct {
 		record driver.Record
 		want   string

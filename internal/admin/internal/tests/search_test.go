@@ -15,7 +15,7 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-var serverFilters = traits.Hold(traits.Traits{FiltersLists: true, FiltersFailedJobs: true})
+var serverFilters = traits.NewHolder(traits.Traits{FiltersLists: true, FiltersFailedJobs: true})
 
 func listed(t *testing.T, d driver.Driver, p admin.ListParams) admin.Page {
 	t.Helper()

@@ -75,7 +75,6 @@ func TestKeyOfAnotherStepThanTheInterruptedOneComesWithAWarning(t *testing.T) {
 				t.Errorf("%s: got %q, want a warning: %t", asked, warning, want)
 			}
 		}
-		wantStepNeeded(t, admin.New(withoutLists(s.store), ignore), `a call finished the steps ["reserve"]`, s.record())
 	})
 }
 

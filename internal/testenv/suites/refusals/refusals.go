@@ -27,7 +27,7 @@ var errorsByName = []struct {
 	{"in progress", &idem.Error{Reason: idem.ErrInProgress, RetryAfter: delay}},
 	{"in progress, no delay", &idem.Error{Reason: idem.ErrInProgress}},
 	{"in progress, wrapped", fmt.Errorf("charge: %w", &idem.Error{Reason: idem.ErrInProgress, RetryAfter: delay})},
-	{"pending", &idem.Error{Reason: idem.ErrPending, RetryAfter: delay}},
+	{"pending", &idem.Error{Reason: idem.ErrPending, RetryAfter: delay, Detail: "the provider did not respond"}},
 	{"unknown for now", &idem.Error{Reason: idem.ErrOutcomeUnknown, RetryAfter: delay}},
 	{"unknown", &idem.Error{Reason: idem.ErrOutcomeUnknown, Final: true}},
 	{"mismatch", &idem.Error{Reason: idem.ErrMismatch}},

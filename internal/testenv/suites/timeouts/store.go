@@ -22,7 +22,7 @@ func newStore(t *testing.T, marks *ledger) store {
 	t.Helper()
 	memory, err := idemmemory.New()
 	testenv.Must(t, err)
-	return store{Store: memory, Holder: traits.Hold(traits.Traits{CommitMarks: marks})}
+	return store{Store: memory, Holder: traits.NewHolder(traits.Traits{CommitMarks: marks})}
 }
 
 func (s store) Capabilities() driver.Capabilities {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jmoiron/sqlx"
+
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -21,7 +23,8 @@ var (
 	store       driver.Driver
 	ErrDeclined error
 	amountDue   func(context.Context, Renewal) (int64, error)
-	saveInvoice func(context.Context, Renewal, string, bool) error
+	ledger      *idem.Operation
+	saveInvoice func(context.Context, *sqlx.Tx, Renewal, string, bool) error
 	key         idem.KeyFunc[Renewal]
 	renewOnce   func(context.Context, Renewal) (bool, error)
 	provider    struct {

@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"log"
 	"time"
 
@@ -11,12 +12,16 @@ import (
 	idemsql "github.com/idem-go/idem/drivers/sql"
 )
 
-type Transfer struct{ ID string }
+type (
+	Transfer struct{ ID string }
+	Order    struct{ ID string }
+)
 
 var (
 	db     *sql.DB
 	ctx    context.Context
 	store  driver.Driver
+	pay    func(context.Context, Order) (string, error)
 	broker struct {
 		Send func(context.Context, string, Transfer) error
 	}

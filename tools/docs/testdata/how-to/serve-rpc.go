@@ -8,6 +8,8 @@ import (
 	"connectrpc.com/connect/v2"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/idem-go/idem"
@@ -31,6 +33,7 @@ var (
 	recoverPanics connect.ServerInterceptor
 	checkToken    connect.ServerInterceptor
 	customerOf    func(context.Context, proto.Message) (string, error)
+	transport     connect.Transport
 	server        *mcp.Server
 	pay           func(context.Context, *mcp.CallToolRequest, Payment) (*mcp.CallToolResult, string, error)
 )

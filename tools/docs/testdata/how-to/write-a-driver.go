@@ -1,7 +1,9 @@
 package guide
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/conformance"

@@ -23,7 +23,7 @@ type batchingStore struct {
 func TestStoreLearnsOfABatchWhoseInputsHaveToWait(t *testing.T) {
 	t.Parallel()
 	var hints atomic.Int64
-	store := batchingStore{spy.New(t), traits.Hold(traits.Traits{ExpectCrowd: func() { hints.Add(1) }})}
+	store := batchingStore{spy.New(t), traits.NewHolder(traits.Traits{ExpectCrowd: func() { hints.Add(1) }})}
 	op := stores.Operation(t, "orders", store, idem.AtLeastOnce)
 	key := idem.KeyOf(strconv.Itoa)
 

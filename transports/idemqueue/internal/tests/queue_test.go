@@ -160,7 +160,7 @@ func TestFailedMessageIsADeadLetterUnderAtMostOnce(t *testing.T) {
 	c := consume(t, stores.Memory(t), idem.AtMostOnce)
 	c.end = func() error { return context.DeadlineExceeded }
 	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
-	c.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
+	c.wants(t, message{Header: "k"}, idemqueue.DeadLetter, 1)
 	without := consume(t, stores.Memory(t), idem.AtMostOnce)
 	without.wants(t, message{Header: "k"}, idemqueue.Ack, 1)
 	without.wants(t, message{Header: "k"}, idemqueue.Ack, 1)

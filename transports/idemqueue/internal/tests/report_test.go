@@ -74,13 +74,13 @@ func TestPermanentMarkDoesNotCountIfARetryMayHelp(t *testing.T) {
 	}
 }
 
-func TestAcknowledgementOfAnUnknownOutcomeIsReported(t *testing.T) {
+func TestUnknownOutcomeIsReportedAsADeadLetter(t *testing.T) {
 	t.Parallel()
 	w := watch(t, stores.Memory(t), idem.AtMostOnce)
 	w.end = func() error { return context.DeadlineExceeded }
 	w.wants(t, message{Header: "order-7"}, idemqueue.DeadLetter, 1)
-	w.wants(t, message{Header: "order-7"}, idemqueue.Ack, 1)
-	w.wantsReports(t, idem.NoticeUnknownAcknowledged, 1, 1, "order-7", "Resolve")
+	w.wants(t, message{Header: "order-7"}, idemqueue.DeadLetter, 1)
+	w.wantsReports(t, idem.NoticeDeadLetter, 2, 2, "order-7")
 }
 
 func TestRepeatedFailuresAreCountedAndLoggedOncePerPeriod(t *testing.T) {

@@ -293,7 +293,7 @@ func TestDeduplicatorLosesFailedMessagesAndIdemDoesNot(t *testing.T) {
 		t.Error("idem lost messages or ran them twice")
 	}
 	if lostBeside != beside.failed || beside.failed != n/100 {
-		t.Error("the Deduplicator has not lost the messages that docs/how-to/rename-a-key.md mentions")
+		t.Error("the Deduplicator has not lost the messages that docs/how-to/deploy-a-change.md mentions")
 	}
 }
 
