@@ -20,9 +20,11 @@ import (
 	"github.com/idem-go/idem/internal/testenv"
 )
 
-// laggingMembers makes one server look like a primary whose majority takes longer than any limit below lag.
+// majorityLag outlasts a write's first limit, even after IgnoreSlowness.
+const majorityLag = 2 * time.Hour
+
+// laggingMembers makes one server look like a primary whose majority takes longer than any limit below majorityLag.
 type laggingMembers struct {
-	lag         time.Duration
 	beforeWrite func() // may be nil
 	elects      bool   // each late reply comes from an earlier term
 
@@ -36,6 +38,7 @@ func (l *laggingMembers) open(t *testing.T, a *app) *idemmongo.Store {
 	opts := a.clientOptions().SetDialer(l).SetServerMonitoringMode(options.ServerMonitoringModePoll)
 	store, err := idemmongo.New(connect(t, opts.SetMonitor(&event.CommandMonitor{Started: l.observe})).Database(a.db.Name()))
 	testenv.Must(t, err)
+	store.IgnoreSlowness() // only the simulated majority may be late
 	return store
 }
 
@@ -47,7 +50,7 @@ func (l *laggingMembers) observe(_ context.Context, e *event.CommandStartedEvent
 	if l.beforeWrite != nil {
 		l.beforeWrite()
 	}
-	if limit, ok := e.Command.Lookup("maxTimeMS").AsInt64OK(); ok && limit < l.lag.Milliseconds() {
+	if limit, ok := e.Command.Lookup("maxTimeMS").AsInt64OK(); ok && limit < majorityLag.Milliseconds() {
 		l.timeouts.Add(1)
 		l.timesOut.Store(true)
 	} else {
@@ -110,7 +113,7 @@ func (c *laggingConn) readReply() ([]byte, error) {
 func TestRequestWaitsOnlyOnceForALateMajority(t *testing.T) {
 	t.Parallel()
 	a := newApp(t, at(t, testenv.Mongo))
-	members := &laggingMembers{lag: time.Hour}
+	members := new(laggingMembers)
 	store := members.open(t, a)
 
 	check := func(request string, done bool, err error) {
@@ -140,7 +143,7 @@ func TestResolutionThatLosesARaceSaysSoAlthoughTheMajorityIsLate(t *testing.T) {
 
 	forget := driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: 1}
 	rival := sync.OnceFunc(func() { testenv.Must(t, testenv.ErrorOf(a.store.Resolve(t.Context(), forget))) })
-	members := &laggingMembers{lag: time.Hour, beforeWrite: rival}
+	members := &laggingMembers{beforeWrite: rival}
 	if res, err := members.open(t, a).Resolve(t.Context(), forget); err != nil || res.Applied {
 		t.Errorf("got %+v, %v; want no error, and no change", res, err)
 	}
@@ -148,7 +151,7 @@ func TestResolutionThatLosesARaceSaysSoAlthoughTheMajorityIsLate(t *testing.T) {
 
 // duringWait returns members that call f after the primary made the first write, but before a majority has it.
 func duringWait(f func()) *laggingMembers {
-	members, once := &laggingMembers{lag: time.Hour}, sync.OnceFunc(f)
+	members, once := new(laggingMembers), sync.OnceFunc(f)
 	members.beforeWrite = func() {
 		if members.timeouts.Load() > 0 {
 			once()
@@ -188,7 +191,7 @@ func TestDiscardWithALateMajorityIsConfirmedUnlessThePrimaryChanged(t *testing.T
 		a.finish(p, nil)
 		testenv.Must(t, testenv.ErrorOf(a.store.Records().UpdateOne(t.Context(), bson.M{}, bson.M{"$unset": bson.M{"end": 1}})))
 
-		store := (&laggingMembers{lag: time.Hour, elects: elects}).open(t, a)
+		store := (&laggingMembers{elects: elects}).open(t, a)
 		res, err := store.Resolve(t.Context(), driver.ResolveParams{Key: p.Key, Action: driver.ResolveDiscard, Format: 1})
 		if res.Applied == elects || (err != nil) != elects {
 			t.Errorf("with elects = %v, got %+v, %v", elects, res, err)
