@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/gofiber/fiber/v2 v2.52.16
-	github.com/idem-go/idem v0.0.0-20270110014226-54f1eb905a26
+	github.com/idem-go/idem v0.0.0-20270110014228-ee7c90434283
 )
 
 require (
