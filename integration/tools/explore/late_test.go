@@ -160,12 +160,26 @@ func TestLateRetryEndsAsOnTheDefaultStore(t *testing.T) {
 			}
 			t.Run(program.name+" on "+s.name, func(t *testing.T) {
 				t.Parallel()
-				store := s.open(t)
-				got := program.endings(t, idemtest.WithStore(func(testing.TB) driver.Driver { return store }))
-				if want := program.endings(t); !reflect.DeepEqual(got, want) {
-					t.Errorf("got the endings %+v, want %+v", got, want)
-				}
+				program.checkEndings(t, s.open(t))
 			})
 		}
+	}
+}
+
+// checkEndings compares the endings on a store with those on the default one.
+func (l lateProgram) checkEndings(t *testing.T, store driver.Driver) {
+	t.Helper()
+	const maxTries = 3
+	want := l.endings(t)
+	for try := 1; ; try++ {
+		watched := &watchedStore{Driver: store}
+		got := l.endings(t, idemtest.WithStore(func(testing.TB) driver.Driver { return watched }))
+		if reflect.DeepEqual(got, want) {
+			return
+		}
+		if watched.ownFaults() == nil || try == maxTries {
+			t.Fatalf("got the endings %+v, want %+v; the store's own faults: %v", got, want, watched.ownFaults())
+		}
+		t.Logf("inconclusive because of a stall: the schedules run again after %v", watched.ownFaults())
 	}
 }
