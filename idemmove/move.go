@@ -74,8 +74,8 @@ func (m *move) run(ctx context.Context) error {
 		return m.transferOrReopen(ctx)
 	case old.Place != moving.Here:
 		return errors.New("the alias isn't in the old store; name the store that has it now")
-	case sameMove && next.Place == moving.Away: // a rollback, whose comparison reports any key that ran in both
-		if _, err := m.copyLateKeys(ctx, m.to, m.from); err != nil {
+	case sameMove && next.Place == moving.Away:
+		if err := m.checkRollback(ctx); err != nil {
 			return err
 		}
 	case related && next.Place != moving.Here: // its records are outdated copies
