@@ -21,10 +21,13 @@ func isMajorityTimeout(err error) bool {
 // waitForMajority repeats a command after a majority timeout, and updates res. Nothing is left to
 // change, so the command meets no transaction, and only waits for the majority.
 //
-// Other calls may overwrite the first change in the meantime, so reading the record can't show whether
-// it was made. The two replies can.
+// Other calls may overwrite the first change in the meantime, so the current record can't show whether
+// it was made. The two replies often can, and otherwise [queryRunner.findCommitted] looks at the past.
 func (q queryRunner) waitForMajority(ctx context.Context, c writeCommand, timeout error, res *writeResult) (err error) {
 	first, _ := errors.AsType[mongo.WriteException](timeout)
+	if res.clusterTime.IsZero() {
+		res.clusterTime.T, res.clusterTime.I, _ = first.Raw.Lookup("operationTime").TimestampOK()
+	}
 	res.reply, err = q.sendWithLimit(ctx, c, longestWriteLimit)
 
 	second := res.reply
@@ -40,6 +43,27 @@ func (q queryRunner) waitForMajority(ctx context.Context, c writeCommand, timeou
 		res.unconfirmed = true
 	}
 	return err
+}
+
+// findCommitted returns the end field of d if an unconfirmed write of it reached a majority, or nil if it
+// can't tell. After a late majority, it reads the record as it was right after the write, and otherwise as a
+// majority has it now. Unlike a linearizable read, it doesn't wait for the majority again.
+func (q queryRunner) findCommitted(ctx context.Context, d *stored, sent writeResult) bson.Raw {
+	if !sent.unconfirmed {
+		return nil
+	}
+	concern := doc("level", majorityConcern)
+	if !sent.clusterTime.IsZero() {
+		concern = bson.D{field("level", "snapshot"), field("atClusterTime", sent.clusterTime)}
+	}
+	reply, _ := q.records.Database().RunCommand(ctx, bson.D{
+		field("find", q.records.Name()),
+		field("filter", bson.D{field(fieldID, d.ID), field(fieldRevision, d.Revision)}),
+		field("projection", doc(fieldEnd, 1)),
+		field("readConcern", concern),
+	}).Raw()
+	found, _ := reply.Lookup("cursor", "firstBatch", "0").DocumentOK()
+	return found
 }
 
 // matchedNothing reports whether a reply shows that its command changed no record.

@@ -27,6 +27,7 @@ const majorityLag = 2 * time.Hour
 type laggingMembers struct {
 	beforeWrite func() // may be nil
 	elects      bool   // each late reply comes from an earlier term
+	routes      bool   // as behind a mongos, a late reply has no position in the oplog
 
 	timesOut atomic.Bool  // the next reply reports that the majority was late
 	waits    atomic.Int32 // how many commands waited for the majority until it came
@@ -104,6 +105,9 @@ func (c *laggingConn) readReply() ([]byte, error) {
 		binary.LittleEndian.PutUint64(term, binary.LittleEndian.Uint64(term)-1)
 		_ = bson.Unmarshal(body, &reply)
 	}
+	if c.members.routes {
+		reply = slices.DeleteFunc(reply, func(e bson.E) bool { return e.Key == "opTime" })
+	}
 	body, err := bson.Marshal(append(reply, bson.E{Key: "writeConcernError", Value: bson.M{"code": 50, "errmsg": "late"}}))
 	binary.LittleEndian.PutUint32(header, uint32(len(header)+len(body)))
 	return slices.Concat(header, body), err
@@ -115,6 +119,7 @@ func TestRequestWaitsOnlyOnceForALateMajority(t *testing.T) {
 	a := newApp(t, at(t, testenv.Mongo))
 	members := new(laggingMembers)
 	store := members.open(t, a)
+	store.SetLongWait(0)
 
 	check := func(request string, done bool, err error) {
 		t.Helper()
@@ -162,24 +167,44 @@ func duringWait(f func()) *laggingMembers {
 
 func TestClaimThatIsTakenOverBeforeItsMajorityComesIsMadeOnce(t *testing.T) {
 	t.Parallel()
-	for earlierClaims := range 2 { // an insert, and an update
-		a := newApp(t, at(t, testenv.Mongo))
-		lasting := func() driver.ClaimParams {
-			p := claimOf("key")
-			p.Retention = 24 * time.Hour
-			return p
-		}
-		if earlierClaims > 0 {
-			a.store.SetAhead(func() time.Duration { return -2 * time.Hour })
-			testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), lasting())))
-		}
-		store := duringWait(func() {
-			a.store.SetAhead(func() time.Duration { return 2 * time.Hour })
-			testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), lasting())))
-		}).open(t, a)
+	lasting := func() driver.ClaimParams {
+		p := claimOf("key")
+		p.Retention = 24 * time.Hour
+		return p
+	}
+	for _, routes := range []bool{false, true} {
+		for earlierClaims := range 2 { // an insert, and an update
+			a := newApp(t, at(t, testenv.Mongo))
+			if earlierClaims > 0 {
+				a.store.SetAhead(func() time.Duration { return -2 * time.Hour })
+				testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), lasting())))
+			}
+			members := duringWait(func() {
+				a.store.SetAhead(func() time.Duration { return 2 * time.Hour })
+				testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), lasting())))
+			})
+			members.routes = routes
 
-		if res, err := store.Claim(t.Context(), lasting()); err != nil || res.Decision != driver.DecisionClaimed || res.Attempt != earlierClaims+1 {
-			t.Errorf("got %+v, %v; want attempt %d to be granted", res, err, earlierClaims+1)
+			res, err := members.open(t, a).Claim(t.Context(), lasting())
+			if err != nil || res.Decision != driver.DecisionClaimed || res.Attempt != earlierClaims+1 {
+				t.Errorf("with routes = %v, got %+v, %v; want attempt %d to be granted", routes, res, err, earlierClaims+1)
+			}
+		}
+	}
+}
+
+func TestOutcomeThatIsForgottenBeforeItsMajorityComesWasStillStored(t *testing.T) {
+	t.Parallel()
+	for _, routes := range []bool{false, true} {
+		a, p := newApp(t, at(t, testenv.Mongo)), claimOf("key")
+		claim, err := a.store.Claim(t.Context(), p)
+		testenv.Must(t, err)
+		forget := driver.ResolveParams{Key: p.Key, Fence: claim.Fence, Action: driver.ResolveForget, Format: 1}
+		members := duringWait(func() { testenv.Must(t, testenv.ErrorOf(a.store.Resolve(t.Context(), forget))) })
+		members.routes = routes
+
+		if res, err := members.open(t, a).Complete(t.Context(), completionOf(p)); err != nil || res.Already {
+			t.Errorf("with routes = %v, got %+v, %v; want the outcome to be stored by this request", routes, res, err)
 		}
 	}
 }

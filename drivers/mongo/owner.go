@@ -85,8 +85,8 @@ func (q queryRunner) storeOutcome(ctx context.Context, p *driver.CompleteParams)
 		field("fields", doc(fieldEnd, 1)),
 	))
 	reply := sent.document()
-	if reply == nil && err == nil && sent.unconfirmed {
-		reply = q.findCommitted(ctx, d.ID, d.Revision)
+	if reply == nil && err == nil {
+		reply = q.findCommitted(ctx, d, sent)
 	}
 	if reply == nil {
 		return res, false, err

@@ -180,19 +180,11 @@ func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule 
 		if sent, err = q.replace(ctx, e, &res.Record); err != nil {
 			return none, err
 		}
-		if sent.written || sent.unconfirmed && q.findCommitted(ctx, e.id, sent.revision) != nil {
+		if sent.written {
 			return res.Answer, nil
 		}
 		sentAnswer = res.Answer
 	}
-}
-
-// findCommitted returns a record's end field if a majority has the given revision, or nil if it can't tell.
-// Unlike a linearizable read, it doesn't wait for the majority again.
-func (q queryRunner) findCommitted(ctx context.Context, id recordID, revision int64) bson.Raw {
-	filter := bson.D{field(fieldID, id), field(fieldRevision, revision)}
-	found, _ := q.records.FindOne(ctx, filter, options.FindOne().SetProjection(doc(fieldEnd, 1))).Raw()
-	return found
 }
 
 // replacement is the result of [queryRunner.replace].
@@ -220,7 +212,8 @@ func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.R
 	if e.revision == 0 && isDuplicateID(err) {
 		err = nil
 	}
-	return replacement{revision: d.Revision, over: e.revision, written: res.matched() == 1, unconfirmed: res.unconfirmed, madeAt: res.madeAt}, err
+	written := res.matched() == 1 || err == nil && q.findCommitted(ctx, d, res) != nil
+	return replacement{revision: d.Revision, over: e.revision, written: written, unconfirmed: res.unconfirmed, madeAt: res.madeAt}, err
 }
 
 // mergeObjectsExpr returns an expression that merges the parts into one document. The parts can use

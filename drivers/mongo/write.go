@@ -70,7 +70,9 @@ type writeResult struct {
 	cutShort    bool // an earlier attempt may have changed some of its records, but not all
 	unconfirmed bool // an earlier attempt may have changed all of its records
 
-	madeAt time.Time // roughly when the primary made the change, if the majority was late
+	// These are set if the majority was late.
+	madeAt      time.Time      // roughly when the primary made the change
+	clusterTime bson.Timestamp // that moment by the cluster's logical clock
 }
 
 // matched returns how many records the last attempt inserted, matched, or deleted.
@@ -93,7 +95,8 @@ func (r writeResult) document() bson.Raw {
 func (q queryRunner) write(ctx context.Context, c writeCommand) (res writeResult, err error) {
 	for {
 		last, err := q.writeUnlessHeld(ctx, c)
-		res = writeResult{reply: last.reply, cutShort: res.cutShort || last.cutShort, unconfirmed: res.unconfirmed || last.unconfirmed}
+		last.cutShort, last.unconfirmed = res.cutShort || last.cutShort, res.unconfirmed || last.unconfirmed
+		res = last
 		if err != nil || !last.held {
 			return res, err
 		}
