@@ -45,11 +45,11 @@ func (q queryRunner) waitForMajority(ctx context.Context, c writeCommand, timeou
 	return err
 }
 
-// findCommitted returns the end field of d if an unconfirmed write of it reached a majority, or nil if it
+// findCommitted returns the end field of d if an earlier attempt to write it reached a majority, or nil if it
 // can't tell. After a late majority, it reads the record as it was right after the write, and otherwise as a
 // majority has it now. Unlike a linearizable read, it doesn't wait for the majority again.
 func (q queryRunner) findCommitted(ctx context.Context, d *stored, sent writeResult) bson.Raw {
-	if !sent.unconfirmed {
+	if sent.isCountComplete() {
 		return nil
 	}
 	concern := doc("level", majorityConcern)

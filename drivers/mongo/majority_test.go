@@ -28,6 +28,7 @@ type laggingMembers struct {
 	beforeWrite func() // may be nil
 	elects      bool   // each late reply comes from an earlier term
 	routes      bool   // as behind a mongos, a late reply has no position in the oplog
+	givesUp     bool   // as a mongos may, it reports only that the whole command timed out
 
 	timesOut atomic.Bool  // the next reply reports that the majority was late
 	waits    atomic.Int32 // how many commands waited for the majority until it came
@@ -108,7 +109,11 @@ func (c *laggingConn) readReply() ([]byte, error) {
 	if c.members.routes {
 		reply = slices.DeleteFunc(reply, func(e bson.E) bool { return e.Key == "opTime" })
 	}
-	body, err := bson.Marshal(append(reply, bson.E{Key: "writeConcernError", Value: bson.M{"code": 50, "errmsg": "late"}}))
+	reply = append(reply, bson.E{Key: "writeConcernError", Value: bson.M{"code": 50, "errmsg": "late"}})
+	if c.members.givesUp {
+		reply = bson.D{{Key: "ok", Value: 0}, {Key: "code", Value: 50}, {Key: "errmsg", Value: "late"}}
+	}
+	body, err := bson.Marshal(reply)
 	binary.LittleEndian.PutUint32(header, uint32(len(header)+len(body)))
 	return slices.Concat(header, body), err
 }
@@ -206,6 +211,16 @@ func TestOutcomeThatIsForgottenBeforeItsMajorityComesWasStillStored(t *testing.T
 		if res, err := members.open(t, a).Complete(t.Context(), completionOf(p)); err != nil || res.Already {
 			t.Errorf("with routes = %v, got %+v, %v; want the outcome to be stored by this request", routes, res, err)
 		}
+	}
+}
+
+func TestOutcomeThatARouterGaveUpOnIsNotADuplicate(t *testing.T) {
+	t.Parallel()
+	a, p := newApp(t, at(t, testenv.Mongo)), claimOf("key")
+	testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), p)))
+
+	if res, err := (&laggingMembers{givesUp: true}).open(t, a).Complete(t.Context(), completionOf(p)); err != nil || res.Already {
+		t.Errorf("got %+v, %v; want the outcome to be stored by this request", res, err)
 	}
 }
 

@@ -67,7 +67,7 @@ type writeResult struct {
 	reply bson.Raw
 
 	held        bool // a transaction held a record until now, so there's no reply
-	cutShort    bool // an earlier attempt may have changed some of its records, but not all
+	cutShort    bool // an earlier attempt may have changed some of its records, or behind a router, all
 	unconfirmed bool // an earlier attempt may have changed all of its records
 
 	// These are set if the majority was late.
