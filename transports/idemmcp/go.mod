@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/google/jsonschema-go v0.4.4
-	github.com/idem-go/idem v0.0.0-20270110032138-af8a806660e9
+	github.com/idem-go/idem v0.0.0-20270110040354-583a4dcaf1ee
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.64.0

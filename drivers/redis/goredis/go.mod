@@ -3,7 +3,7 @@ module github.com/idem-go/idem/drivers/redis/goredis
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110032138-af8a806660e9
+	github.com/idem-go/idem v0.0.0-20270110040354-583a4dcaf1ee
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.80
 )
