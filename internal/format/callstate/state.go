@@ -171,7 +171,8 @@ func (s State) AwaitsLateRun() bool { return s.Phase == Held && s.Reason != Need
 // IsMarkedForLateRun reports whether [State.AwaitsLateRun] is true whenever the call is held. Only a
 // [WindowHold] removes that mark.
 func (s State) IsMarkedForLateRun() bool {
-	return s.Owner.Role == LookupHold || s.onLapse == driver.Uncertain && s.Owner.Window > 0
+	hasWindow := s.Owner.Window > 0 && s.guarantee != driver.AtMostOnce // such a claim stores its lease there
+	return s.Owner.Role == LookupHold || s.onLapse == driver.Uncertain && hasWindow
 }
 
 // IsWoken reports whether the call was told to run now, and hasn't begun to.

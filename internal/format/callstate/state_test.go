@@ -23,6 +23,8 @@ func TestEachStoredCombinationHasOnePhaseAndReason(t *testing.T) {
 	uncertain := func(owner string) driver.Record {
 		return driver.Record{State: driver.StateUncertain, Owner: owner, OnLapse: driver.Uncertain}
 	}
+	atMostOnce := uncertain(withWindow("web-1", 30*time.Second))
+	atMostOnce.Guarantee = driver.AtMostOnce
 
 	for name, row := range map[string]struct {
 		record driver.Record
@@ -45,6 +47,7 @@ func TestEachStoredCombinationHasOnePhaseAndReason(t *testing.T) {
 		"a hold that asks":     {uncertain(lookupHold(generation, "web-1")), callstate.Held, callstate.StillAsking},
 		"a hold that waits":    {uncertain(lookupHold(generation, waited(attempt))), callstate.Held, callstate.WaitsForProvider},
 		"a late run's crash":   {uncertain(withWindow("web-1", time.Hour)), callstate.Held, callstate.LateRunInterrupted},
+		"a lease as a window":  {atMostOnce, callstate.Held, callstate.NeedsFinding},
 		"an outcome":           {driver.Record{State: driver.StateCompleted}, callstate.Settled, callstate.HasOutcome},
 		"an outcome's remains": {driver.Record{State: driver.StateExpired}, callstate.Settled, callstate.OutcomeExpired},
 	} {
