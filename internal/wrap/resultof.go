@@ -37,7 +37,10 @@ func Wake(ctx context.Context, op *core.Operation, name, key string) error {
 	case record.State == 0:
 		return c.NewError(api.ErrNoRecord, nil)
 	}
-	record, woken, err := c.Op.Engine.Wake(driver.HideTransactions(ctx), record)
+	woken := false
+	if callstate.Of(&record).Phase != callstate.Held || continuesAlthoughUnknown(ctx, c.Op, &record) {
+		record, woken, err = c.Op.Engine.Wake(driver.HideTransactions(ctx), record)
+	}
 	if _, isProblem := errors.AsType[*engine.Problem](err); err != nil && !isProblem {
 		err = engine.StoreProblem(ctx, err)
 	}
@@ -99,6 +102,21 @@ func readUntilDone(
 	return c, record, nil
 }
 
+// continuesAlthoughUnknown reports whether a call's outcome is unknown, but Resume may still finish it. Only a hold
+// says so for certain. Without one, Resume has yet to decide, so this applies its rules.
+func continuesAlthoughUnknown(ctx context.Context, op *core.Operation, r *driver.Record) bool {
+	state := callstate.Of(r)
+	isOverdue := state.IsOverdue && r.Unfinished
+	switch {
+	case isOverdue && state.Owner.Window < op.Defaults.RerunWindow: // the window that ended was an earlier deployment's
+		return true
+	case isOverdue, state.Reason == callstate.LateRunInterrupted:
+		k := driver.UnfinishedKey{Record: *r, Age: engine.LookupHooksOf(ctx).Age(r.Key, r.Generation)}
+		return call.ContinuesByLookups(driver.HideTransactions(ctx), op, &k)
+	}
+	return state.AwaitsLateRun()
+}
+
 // resultFromInspection is like [coding.Coder.ResultFromRecord] for a record that wasn't claimed.
 func resultFromInspection(ctx context.Context, c coding.Coder, into any, r *driver.Record) error {
 	answer := driver.ClaimResult{
@@ -120,7 +138,7 @@ func resultFromInspection(ctx context.Context, c coding.Coder, into any, r *driv
 		answer.Decision = driver.DecisionCompleted
 	case state.Reason == callstate.OutcomeExpired:
 		answer.Decision = driver.DecisionExpired
-	case state.AwaitsLateRun():
+	case continuesAlthoughUnknown(ctx, c.Op, r):
 		e := c.NewError(api.ErrOutcomeUnknown, nil)
 		e.Attempt, e.Since = r.Attempt, time.UnixMicro(r.Generation).UTC()
 		e.RetryAfter, e.Detail = c.Config.LeaseTTL, core.StillAskingText

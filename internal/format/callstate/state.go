@@ -165,7 +165,8 @@ func (s State) IsHeldOrBeingHeld() bool {
 // [FoundNotRun] is already due, and that claim would erase the finding.
 func (s State) CanBeMadeDue() bool { return s.guarantee == driver.AtLeastOnce }
 
-// AwaitsLateRun reports whether Resume will look at an UntilDone call again although its outcome is unknown.
+// AwaitsLateRun reports whether Resume will look at an UntilDone call again although its outcome is unknown. A run
+// under PolicyHold leaves the same record as [LateRunInterrupted] does, and only the call's steps tell them apart.
 func (s State) AwaitsLateRun() bool { return s.Phase == Held && s.Reason != NeedsFinding }
 
 // IsMarkedForLateRun reports whether [State.AwaitsLateRun] is true whenever the call is held. Only a
@@ -177,7 +178,7 @@ func (s State) IsMarkedForLateRun() bool {
 
 // IsWoken reports whether the call was told to run now, and hasn't begun to.
 func (s State) IsWoken() bool {
-	return s.Owner.Role == RunNow || s.Owner.Role == LookupHold && s.Owner.Note.IsWoken
+	return s.Owner.Role == RunNow && s.Phase != Held || s.Owner.Role == LookupHold && s.Owner.Note.IsWoken
 }
 
 // HasCrashedTwice reports whether an unfinished call's last two runs were interrupted. A [RunNow] claim would
@@ -187,9 +188,10 @@ func (s State) HasCrashedTwice() bool { return s.stored == driver.StateClaimed &
 // NextAsk returns when a call whose reason is [WaitsForProvider] runs next.
 func (s State) NextAsk() time.Time { return s.at(s.Owner.Note.Wait.Next) }
 
-// WindowEnd returns when the rerun window ends, or the zero time if the record names none.
+// WindowEnd returns when the rerun window ends, or the zero time if the record names none. A run whose crash would
+// make the outcome unknown has none, because its window either ended or is only its lease.
 func (s State) WindowEnd() time.Time {
-	if s.Owner.Window == 0 {
+	if s.Owner.Window == 0 || s.stored == driver.StateClaimed && s.onLapse == driver.Uncertain {
 		return time.Time{}
 	}
 	return s.at(s.Owner.Window)

@@ -375,3 +375,26 @@ func TestHeldBackCallIsRecognizedWithoutItsError(t *testing.T) {
 		}
 	})
 }
+
+func TestCallThatWasGivenUpAfterARetryCannotBeRetriedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d, s := memory(t)
+		op := stores.Operation(t, "payments", d, idem.AtLeastOnce)
+		export, err := idem.Wrap(op, "export", idem.KeyOf(strings.Clone), func(ctx context.Context, _ string) (int, error) {
+			_, _ = idem.Step(ctx, "prepare", func(context.Context) (int, error) { return 1, nil })
+			return 0, context.DeadlineExceeded
+		}, idem.Resumable(), idem.WithoutFingerprint())
+		testenv.Must(t, err)
+		_, _ = export(t.Context(), "report-7")
+		time.Sleep(25 * time.Hour)
+
+		key := keyIn("payments", "report-7", "export")
+		testenv.Must(t, s.Retry(t.Context(), showKey(t, s, key), why))
+		testenv.Must(t, op.ResumeOnce(t.Context()))
+		r := showKey(t, s, key)
+		if err := s.Retry(t.Context(), r, why); r.Status != admin.Unknown || !errors.Is(err, admin.ErrNotUnsent) {
+			t.Errorf("got the status %q, and the retry returned %v; want an unknown outcome, and ErrNotUnsent", r.Status, err)
+		}
+	})
+}
