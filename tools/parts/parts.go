@@ -49,7 +49,7 @@ var parts = []part{
 	{name: "mongo", servers: with(with(usualServers, "dynamodb"), mongoServers...), folders: []string{"drivers/mongo", "cmd"}},
 	{name: "mongo-failovers", servers: mongoServers, folders: []string{"integration/stores/mongodb"}},
 	{name: "dynamodb", servers: with(usualServers, "dynamodb", "mongo"), folders: []string{"drivers/dynamodb", "integration/stores/dynamodb"}},
-	{name: "transports", servers: with(usualServers, "rabbitmq", "dynamodb"), folders: []string{"transports", "integration"}},
+	{name: "transports", servers: with(usualServers, "rabbitmq", "dynamodb", "mongo"), folders: []string{"transports", "integration"}},
 	{
 		name: "outages", servers: with(with(usualServers, "redis-cluster", "redis-sentinel"), mongoServers...),
 		folders: []string{"integration/faults/outages", "integration/faults/processes", "integration/faults/soak", "integration/stores/topologies"},
