@@ -3,6 +3,7 @@ package idemmongo_test
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -221,6 +222,28 @@ func TestOutcomeThatARouterGaveUpOnIsNotADuplicate(t *testing.T) {
 
 	if res, err := (&laggingMembers{givesUp: true}).open(t, a).Complete(t.Context(), completionOf(p)); err != nil || res.Already {
 		t.Errorf("got %+v, %v; want the outcome to be stored by this request", res, err)
+	}
+}
+
+func TestReleaseThatARouterGaveUpOnIsLostOnlyIfItsLeaseExpired(t *testing.T) {
+	t.Parallel()
+	for rivalsDelay, want := range map[time.Duration]error{0: nil, 2 * time.Hour: driver.ErrLost} {
+		a, p := newApp(t, at(t, testenv.Mongo)), claimOf("key")
+		testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), p)))
+		var passed atomic.Int64
+		ahead := func() time.Duration { return time.Duration(passed.Load()) }
+		a.store.SetAhead(ahead)
+		members := duringWait(func() {
+			passed.Store(int64(rivalsDelay))
+			testenv.Must(t, testenv.ErrorOf(a.store.Claim(t.Context(), claimOf("key"))))
+		})
+		members.givesUp = true
+		store := members.open(t, a)
+		store.SetAhead(ahead)
+
+		if _, err := store.Release(t.Context(), driver.ReleaseParams{Key: p.Key, Token: p.Token}); !errors.Is(err, want) {
+			t.Errorf("with a rival after %v, got %v, want %v", rivalsDelay, err, want)
+		}
 	}
 }
 

@@ -106,7 +106,15 @@ func (s *Store) Release(ctx context.Context, p driver.ReleaseParams) (driver.Rel
 }
 
 func (q queryRunner) release(ctx context.Context, p *driver.ReleaseParams) (driver.ReleaseResult, error) {
+	var leaseEnd record.Time // of the claim that the last write was to release
 	return updateRecord(ctx, q, p.Key, func(e *recordSnapshot) (record.Result[driver.ReleaseResult], error) {
+		switch {
+		case e.Token == p.Token:
+			leaseEnd = e.End
+		// Only its owner can end a claim before its lease does, so that write was made.
+		case e.followsUncountedWrite && !e.clock.Reached(leaseEnd):
+			return record.Result[driver.ReleaseResult]{}, nil
+		}
 		return record.Release(e.Record, p, e.clock)
 	})
 }

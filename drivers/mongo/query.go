@@ -169,6 +169,7 @@ func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule 
 		}
 
 		e.mayFollowOwnWrite = sent.unconfirmed && e.revision != sent.over
+		e.followsUncountedWrite = !sent.isCountComplete()
 		res, refusal := rule(e)
 		if !res.Changed {
 			if from == q.linearizableRecords {
@@ -189,11 +190,10 @@ func updateRecord[A any](ctx context.Context, q queryRunner, k driver.Key, rule 
 
 // replacement is the result of [queryRunner.replace].
 type replacement struct {
-	revision, over int64 // of the new document, and of the one that it replaces
+	writeResult // even if written is false, an earlier attempt may have succeeded
 
-	written     bool
-	unconfirmed bool      // even if written is false, an earlier attempt may have succeeded
-	madeAt      time.Time // see [writeResult]
+	revision, over int64 // of the new document, and of the one that it replaces
+	written        bool
 }
 
 // isIn reports whether a later snapshot shows that the replacement was written after all.
@@ -213,7 +213,7 @@ func (q queryRunner) replace(ctx context.Context, e *recordSnapshot, r *record.R
 		err = nil
 	}
 	written := res.matched() == 1 || err == nil && q.findCommitted(ctx, d, res) != nil
-	return replacement{revision: d.Revision, over: e.revision, written: written, unconfirmed: res.unconfirmed, madeAt: res.madeAt}, err
+	return replacement{writeResult: res, revision: d.Revision, over: e.revision, written: written}, err
 }
 
 // mergeObjectsExpr returns an expression that merges the parts into one document. The parts can use

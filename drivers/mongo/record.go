@@ -86,7 +86,8 @@ type recordSnapshot struct {
 	step     *step
 	reviewAt serverTime
 
-	mayFollowOwnWrite bool // this call may have changed the record before another one did
+	mayFollowOwnWrite     bool // this call may have changed the record before another one did
+	followsUncountedWrite bool // also true after a write that only timed out, which a router's shard may have made
 }
 
 // newEmptySnapshot returns the snapshot for a key without a document. Its clock reads 0, so every
