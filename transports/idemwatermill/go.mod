@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/idem-go/idem v0.0.0-20270110042116-c0a5e4bdfc79
+	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
 	go.uber.org/goleak v1.3.0
 )
 
