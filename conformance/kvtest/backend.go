@@ -3,7 +3,9 @@ package kvtest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,7 @@ type backendUnderTest struct {
 	logf         func(format string, args ...any)
 	handles      [2]idemkv.Backend // both see the same data
 	hasPeer      bool              // the second handle is another client, so the store may have replicas
+	reopen       func()            // replaces both handles with the result of Config.Reopen
 	maxValueSize int
 	valueCounter atomic.Int64
 }
@@ -30,10 +33,15 @@ func newBackendUnderTest(t testing.TB, c Config) *backendUnderTest {
 	peer := c.openSecondClient(t, b)
 
 	const overhead = 4 << 10 // see idemkv.WithMaxValueSize
-	return &backendUnderTest{
+	s := &backendUnderTest{
 		ctx: t.Context(), logf: t.Logf, handles: [2]idemkv.Backend{timeLimitedBackend{b}, timeLimitedBackend{peer}},
 		hasPeer: c.Peer != nil, maxValueSize: c.newStore(t, b).Capabilities().MaxOutcome + overhead,
 	}
+	s.reopen = func() {
+		b = c.reopen(t, b)
+		s.handles = [2]idemkv.Backend{timeLimitedBackend{b}, timeLimitedBackend{b}}
+	}
+	return s
 }
 
 // versionedValue is a key's value and revision. The zero value represents a missing key.
@@ -87,6 +95,15 @@ func (s *backendUnderTest) tryPut(handle int, key string, value []byte, revision
 		return "", false, fmt.Errorf("Put(%q) with the revision %.40q returned an error: %w", key, revision, err)
 	}
 	return newRevision, written, nil
+}
+
+// create makes a Put of a missing key, which has to succeed.
+func (s *backendUnderTest) create(handle int, key string, value []byte) error {
+	_, written, err := s.tryPut(handle, key, value, "")
+	if err == nil && !written {
+		return fmt.Errorf("Put(%q) of a missing key returned false; want true", key)
+	}
+	return err
 }
 
 // putAndVerify makes a Put that has to succeed, and returns the key's new value and revision.
@@ -163,7 +180,7 @@ func runConcurrently(n int, f func(i int) error) error {
 	for i := range n {
 		running.Go(func() {
 			<-start
-			errs[i] = f(i)
+			errs[i] = catchPanic(func() error { return f(i) })
 		})
 	}
 	close(start)
@@ -175,6 +192,18 @@ func runConcurrently(n int, f func(i int) error) error {
 		}
 	}
 	return nil
+}
+
+var errPanic = errors.New("panic")
+
+// catchPanic returns f's error, or one that wraps errPanic, so that a panic fails only its own rule.
+func catchPanic(f func() error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("%w: %v\n%s", errPanic, v, debug.Stack())
+		}
+	}()
+	return f()
 }
 
 // scanAll returns all of a folder's keys that sort after the given one, paging through them as the

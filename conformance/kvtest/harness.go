@@ -59,10 +59,7 @@ func (h *harness) openPeerDriver(t testing.TB, d driver.Driver) driver.Driver {
 func (h *harness) reopen(t testing.TB, d driver.Driver) driver.Driver {
 	t.Helper()
 	p := h.storeFor(t, d)
-	p.backend = h.config.Reopen(t, p.backend)
-	if p.backend == nil {
-		t.Fatal("kvtest: Config.Reopen returned a nil backend")
-	}
+	p.backend = h.config.reopen(t, p.backend)
 	return h.newDriver(t, p, p.backend, 0)
 }
 

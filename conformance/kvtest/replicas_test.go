@@ -58,8 +58,8 @@ func TestOnlyABackendWithAPeerWaitsForReplicas(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for want, c := range map[time.Duration]Config{
-			0:                   {Open: openEmpty},
-			2 * replicaJoinTime: {Open: openEmpty, Peer: func(_ testing.TB, b idemkv.Backend) idemkv.Backend { return b }},
+			settlingTime:                     {Open: openEmpty},
+			settlingTime + 2*replicaJoinTime: {Open: openEmpty, Peer: func(_ testing.TB, b idemkv.Backend) idemkv.Backend { return b }},
 		} {
 			began := time.Now()
 			for _, r := range rules {
