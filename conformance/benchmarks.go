@@ -14,6 +14,9 @@ import (
 // Because benchmarks measure real time, Harness.Bubble and Harness.Advance have no effect.
 func RunBenchmarks(b *testing.B, h Harness) {
 	b.Helper()
+	if mistake := h.validate(); mistake != "" {
+		b.Fatal("conformance: " + mistake)
+	}
 	for _, step := range []struct {
 		name  string
 		needs need
@@ -61,8 +64,11 @@ type benchmarkWorker struct {
 
 func newBenchmarkWorker(b *testing.B, h Harness, needs need) *benchmarkWorker {
 	b.Helper()
-	d := h.Open(b)
+	d := requireDriver(b, "Open", h.Open(b))
 	s := &suite{h: h, d: d, caps: d.Capabilities(), ctx: context.WithValue(b.Context(), driverCtxKey{}, d)}
+	if mistake := h.validateFor(s.caps); mistake != "" {
+		b.Fatal("conformance: " + mistake)
+	}
 	if !needs.isMet(s) {
 		b.Skip("needs " + needs.description)
 	}

@@ -27,10 +27,7 @@ const outlastsRestart = time.Hour
 
 // reopen replaces the suite's driver with one that knows only what the store kept.
 func (s *suite) reopen() {
-	s.d = s.h.Reopen(s, s.d)
-	if s.d == nil {
-		s.Fatal("Harness.Reopen returned a nil driver")
-	}
+	s.d = requireDriver(s, "Reopen", s.h.Reopen(s, s.d))
 }
 
 func claimSurvivesReopening(s *suite) {

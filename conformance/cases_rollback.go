@@ -121,6 +121,7 @@ func goexitRollsBack(s *suite) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		defer s.recoverPanic()
 		_, err := s.transactOn(s.d, s.ctx, p, s.failingTransactFunc(id, func() error {
 			runtime.Goexit()
 			return nil
@@ -263,6 +264,7 @@ func (s *suite) cutCommitAfter(delay time.Duration) (committed bool) {
 	_, err := s.transactOn(s.d, s.ctx, p, func(ctx context.Context, c driver.ClaimResult) (driver.CompleteParams, error) {
 		done, err := s.effectFunc(p, id)(ctx, c)
 		cut.Go(func() {
+			defer s.recoverPanic()
 			time.Sleep(delay + s.tieBreak)
 			s.h.Interrupt(s, s.d)
 		})

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/idem-go/idem/driver"
@@ -45,14 +46,20 @@ type suite struct {
 }
 
 func newSuite(r *recorder, h Harness) *suite {
-	d := h.Open(r)
-	if d == nil {
-		r.Fatal("Harness.Open returned a nil driver")
-	}
+	d := requireDriver(r, "Open", h.Open(r))
 	return &suite{
 		recorder: r, h: h, d: d, caps: d.Capabilities(), startedAt: time.Now(), slowestCallNanos: new(atomic.Int64),
 		ctx: context.WithValue(r.Context(), driverCtxKey{}, d),
 	}
+}
+
+// requireDriver fails the test if d, which the Harness field returned, is nil.
+func requireDriver(t testing.TB, field string, d driver.Driver) driver.Driver {
+	t.Helper()
+	if d == nil {
+		t.Fatalf("Harness.%s returned a nil driver", field)
+	}
+	return d
 }
 
 // openPeer returns another handle to the same data.
@@ -60,7 +67,7 @@ func (s *suite) openPeer() driver.Driver {
 	if s.h.Peer == nil {
 		return s.d
 	}
-	return s.h.Peer(s, s.d)
+	return requireDriver(s, "Peer", s.h.Peer(s, s.d))
 }
 
 // openHandles returns n handles to the same data.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -46,7 +47,13 @@ const maxFailuresShown = 3
 // store, each with its own key.
 func Check(t *testing.T, h conformance.Harness, o Options) {
 	t.Helper()
+	if h.Open == nil {
+		t.Fatal("histories: Harness.Open is required")
+	}
 	d := h.Open(t)
+	if d == nil {
+		t.Fatal("histories: Harness.Open returned a nil driver")
+	}
 	handles := []driver.Driver{d}
 	for len(handles) < cmp.Or(o.Handles, DefaultHandles) {
 		if h.Peer != nil {
@@ -54,6 +61,9 @@ func Check(t *testing.T, h conformance.Harness, o Options) {
 		} else {
 			handles = append(handles, d)
 		}
+	}
+	if slices.Contains(handles, nil) {
+		t.Fatal("histories: Harness.Peer returned a nil driver")
 	}
 	t.Run("step by step", func(t *testing.T) { checkSequential(t, handles) })
 	t.Run("at once", func(t *testing.T) { checkConcurrent(t, handles, o) })
