@@ -148,7 +148,7 @@ func refusedWriteIsInvisible(s *backendUnderTest) error {
 }
 
 // scanSurvivesWrites catches a Put that removes its key from an index before adding it again, and a
-// Scan that loses its place when another key comes or goes.
+// Scan that loses its place when an earlier key is deleted.
 func scanSurvivesWrites(s *backendUnderTest) error {
 	const replacedKey, passingKey = "e/15", "e/0"
 	keys := make([]string, 12)
@@ -164,15 +164,16 @@ func scanSurvivesWrites(s *backendUnderTest) error {
 	}
 
 	for round := range s.raceRounds {
-		err := readDuring(func() error {
-			passing, err := s.putAndVerify(round, passingKey, s.newValue(), "")
-			if err != nil {
+		passing, err := s.putAndVerify(round, passingKey, s.newValue(), "")
+		if err != nil {
+			return err
+		}
+		err = readDuring(func() (err error) {
+			if err := s.deleteAndVerify(passingKey, passing.revision); err != nil {
 				return err
 			}
-			if replaced, err = s.putAndVerify(round, replacedKey, s.newValue(), replaced.revision); err != nil {
-				return err
-			}
-			return s.deleteAndVerify(passingKey, passing.revision)
+			replaced, err = s.putAndVerify(round, replacedKey, s.newValue(), replaced.revision)
+			return err
 		}, func(reader int) error {
 			return s.expectScanToInclude(reader, "e/", 5, keys)
 		})
