@@ -51,7 +51,8 @@ type Step struct {
 	Name        string
 	CompletedAt time.Time
 
-	// Key is the key of the step's own record. If a driver leaves it empty, a job that made nested calls may
-	// keep retrying instead of becoming a dead letter, and a dead letter can make no more once it's two days old.
+	// Key is the key of the step's own record. If a driver leaves it empty, a rerun's failure can hide a nested
+	// payment that it skipped. A job that made nested calls may also keep retrying instead of becoming a dead
+	// letter, and a dead letter can make no more once it's two days old.
 	Key Key
 }

@@ -103,16 +103,17 @@ func newPartFinder(wholes ...error) func(error) bool {
 func (t *stepTracker) addNestedCallError(run *engine.Run, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.nestedCallErrors == nil {
-		t.nestedCallErrors = map[*engine.Run][]error{}
-	}
-	t.nestedCallErrors[run] = append(t.nestedCallErrors[run], err)
+	ofRun := t.failuresOf(run)
+	ofRun.ofNestedCalls = append(ofRun.ofNestedCalls, err)
 }
 
 func (t *stepTracker) nestedCallErrorsOf(run *engine.Run) []error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Clip(t.nestedCallErrors[run])
+	if ofRun := t.failures[run]; ofRun != nil {
+		return slices.Clip(ofRun.ofNestedCalls)
+	}
+	return nil
 }
 
 // nestedCallErrorsIn returns the transient errors of nested calls that err contains, except those

@@ -17,6 +17,8 @@ type runFailures struct {
 	// elements are never overwritten, so readers share it without a copy.
 	pending []*stepFailure
 
+	ofNestedCalls []error // those that failed transiently
+
 	stoppedBy error // see [stepTracker.stop]
 }
 

@@ -39,7 +39,7 @@ type StepNote struct {
 // WriteStepNote stores a step note, and keeps r's key for as long as one with a finished step. An error is
 // only reported, after the text failure.
 func (r *Run) WriteStepNote(ctx context.Context, n *StepNote, failure string) {
-	if r.useStepNote(n.Key) {
+	if r.UseStepNote(n.Key) {
 		r.changeStepNote(ctx, failure, func(ctx context.Context) error { return r.PutStepNote(ctx, n) })
 	}
 }
@@ -87,8 +87,8 @@ func (r *Run) AwaitStepNotes(ctx context.Context) ([]driver.Key, error) {
 	return keys, r.stepNoteErr
 }
 
-// useStepNote returns false if the run has ended.
-func (r *Run) useStepNote(key driver.Key) bool {
+// UseStepNote keeps r's key for as long as one with a finished step. It returns false if the run has ended.
+func (r *Run) UseStepNote(key driver.Key) bool {
 	return r.updateIfRunning(func() {
 		r.state.retryGap = max(r.state.retryGap, r.Settings.HalfDoneRetention())
 		r.stepNotes = append(r.stepNotes, key)
@@ -151,7 +151,7 @@ func (r *Run) ReadStepNote(ctx context.Context, key driver.Key) ([]byte, error) 
 	if res.Record.State != driver.StateCompleted {
 		return nil, err
 	}
-	r.useStepNote(key)
+	r.UseStepNote(key)
 	return res.Record.Outcome, err
 }
 

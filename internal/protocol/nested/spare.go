@@ -115,7 +115,9 @@ func (m Memory) KeepForDeadLetter(ctx context.Context) error {
 		return err
 	}
 	keys = slices.AppendSeq(keys, maps.Keys(earlier))
-	keys = slices.DeleteFunc(keys, func(key driver.Key) bool { return strings.Contains(key.ID, spareInfix) })
+	keys = slices.DeleteFunc(keys, func(key driver.Key) bool {
+		return !strings.HasPrefix(key.ID, copyPrefix) || strings.Contains(key.ID, spareInfix)
+	})
 	slices.SortFunc(keys, compareKeys)
 
 	var spares []*engine.StepNote
