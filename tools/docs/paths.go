@@ -18,7 +18,10 @@ const guides = "https://github.com/idem-go/idem/blob/main/"
 // the end of a URL of this repository. It does not match the documentation of other projects.
 var guidePath = regexp.MustCompile(`(?:^|[^\w/.-]|\.\./|` + regexp.QuoteMeta(guides) + `)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 
-// checkPaths returns the places in all text files that name a guide or a heading which does not
+// folderURL matches the URL of one of the repository's folders, such as an example's.
+var folderURL = regexp.MustCompile(`github\.com/idem-go/idem/tree/main/([\w/-]+)`)
+
+// checkPaths returns the places in all text files that name a guide, a heading, or a folder which does not
 // exist. Comments, error messages and alerts send their readers there.
 func checkPaths(docs map[string]*document) (problems []string, _ error) {
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
@@ -43,8 +46,13 @@ func checkPaths(docs map[string]*document) (problems []string, _ error) {
 // brokenPaths returns what is wrong with the paths of guides in the text of a file.
 func brokenPaths(path, text string, docs map[string]*document) (problems []string) {
 	for i, line := range strings.Split(text, "\n") {
-		if !strings.Contains(line, "docs/") {
+		if !strings.Contains(line, "docs/") && !strings.Contains(line, "/tree/") {
 			continue
+		}
+		for _, match := range folderURL.FindAllStringSubmatch(line, -1) {
+			if _, err := os.Stat(filepath.FromSlash(match[1])); err != nil {
+				problems = append(problems, fmt.Sprintf("%s:%d: %s does not exist", path, i+1, match[1]))
+			}
 		}
 		for _, match := range guidePath.FindAllStringSubmatch(line, -1) {
 			file, heading, _ := strings.Cut(match[1], "#")

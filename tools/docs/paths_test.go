@@ -27,3 +27,12 @@ func TestPathOfAMissingGuideOrHeadingIsFound(t *testing.T) {
 		}
 	}
 }
+
+func TestURLOfAMissingFolderIsFound(t *testing.T) {
+	t.Parallel()
+	for folder, wantProblems := range map[string]int{"testdata": 0, "missing": 1} {
+		if got := brokenPaths("a.go", "https://github.com/idem-go/idem/tree/main/"+folder, nil); len(got) != wantProblems {
+			t.Errorf("the folder %q has the problems %q, want %d", folder, got, wantProblems)
+		}
+	}
+}
