@@ -15,7 +15,7 @@ import (
 
 var (
 	// lastRelease is the only release that can run beside the checkout, so no other one is built.
-	lastRelease = &version{commit: "3e2064cc"}
+	lastRelease = &version{commit: "44162cd2b"}
 	checkout    = &version{}
 )
 

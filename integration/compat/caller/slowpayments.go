@@ -33,15 +33,6 @@ var ofSlowPayments = map[string]scenario{
 	"debit with a caller":      debitWithACaller,
 }
 
-// These stand in for the names that the release lacks.
-var (
-	waiting     = func(string) error { return errors.New("the payment is processing") }
-	waitingFor  = func(context.Context) string { return "" }
-	notAccepted = func(err error) error { return err }
-	wake        = func(*idem.Operation, context.Context, string, string) error { return errors.ErrUnsupported }
-	withdraw    = func(context.Context, string) bool { return false }
-)
-
 var bankWithoutKeys = idem.Provider{KeyPurpose: "provider", SearchLag: time.Second}
 
 // awaitSearch lets the last request of a fixture, which is a minute old, become visible.
@@ -70,12 +61,12 @@ func (p *play) newDebit(window time.Duration, opts ...idem.OperationOption) *deb
 	d := &debit{key: p.key, duringLookup: func() {}}
 	send := func(ctx context.Context, _ string) (string, error) {
 		value(p.charge(ctx))
-		return "", waiting("pi_7")
+		return "", &idem.Waiting{ID: "pi_7"}
 	}
 	find := func(ctx context.Context, _ string) (string, bool, error) {
 		d.duringLookup()
-		if d.foundBy = waitingFor(ctx); p.first {
-			return "", true, waiting("pi_7")
+		if d.foundBy = idem.WaitingFor(ctx); p.first {
+			return "", true, &idem.Waiting{ID: "pi_7"}
 		}
 		return "receipt", true, nil
 	}
@@ -112,10 +103,10 @@ func debitThatWaits(ctx context.Context, p *play) string {
 func debitThatWasWoken(ctx context.Context, p *play) string {
 	d := p.newDebit(endlessWindow)
 	if p.first {
-		d.duringLookup = func() { check(wake(d.op, ctx, "pay", p.key)) }
+		d.duringLookup = func() { check(d.op.Wake(ctx, "pay", p.key)) }
 		d.pay(ctx)
 		d.pay(ctx)
-		return describe("woken", wake(d.op, ctx, "pay", p.key))
+		return describe("woken", d.op.Wake(ctx, "pay", p.key))
 	}
 	return p.marked(ctx, `^idem\.RunNow.*idem\.Note \w*w`) + "; " + d.finish(ctx)
 }
@@ -156,7 +147,7 @@ func holdThatWasWoken(ctx context.Context, p *play) string {
 		pay(ctx)
 		time.Sleep(2 * window)
 		pay(ctx)
-		return describe("woken", wake(op, ctx, "pay", p.key))
+		return describe("woken", op.Wake(ctx, "pay", p.key))
 	}
 	return p.marked(ctx, `\(idem\.Lookup\).*idem\.Note \w*w`) + "; " + hasFailed(ctx, pay)
 }
@@ -166,7 +157,7 @@ func debitThatCannotWait(ctx context.Context, p *play) string {
 	_, pay := p.payUntilDone(endlessWindow, func(ctx context.Context) (string, error) {
 		return ordinaryChargeStep(ctx, "provider", func(ctx context.Context, _ string) (string, error) {
 			value(p.charge(ctx))
-			return "", waiting("pi_7")
+			return "", &idem.Waiting{ID: "pi_7"}
 		})
 	})
 	if p.first {
@@ -180,7 +171,7 @@ func payoutThatWasPutOff(ctx context.Context, p *play) string {
 	requests := 0
 	send := func(context.Context, string) (string, error) {
 		if requests++; p.first {
-			return "", notAccepted(errors.New("too many requests"))
+			return "", idem.NotAccepted(errors.New("too many requests"))
 		}
 		return "receipt", nil
 	}
@@ -216,18 +207,18 @@ func nestedCallThatIsKept(ctx context.Context, p *play) string {
 	return p.markedAt(ctx, admin.Name{Operation: "transfers", Key: p.key}, `.`) + "; " + pay(ctx)
 }
 
-// payoutThatWasWithdrawn leaves a withdrawn step, and a fallback whose reply was lost. The release has no fallback.
+// payoutThatWasWithdrawn leaves a withdrawn step, and a fallback whose reply was lost.
 func payoutThatWasWithdrawn(ctx context.Context, p *play) string {
 	send := func(ctx context.Context, _ string) (string, error) {
 		if p.first {
-			return "", notAccepted(errors.New("connection refused"))
+			return "", idem.NotAccepted(errors.New("connection refused"))
 		}
 		return p.charge(ctx)
 	}
 	find := func(context.Context, string) (string, bool, error) { return "", false, nil }
 	_, pay := p.payUntilDone(endlessWindow, func(ctx context.Context) (string, error) {
 		receipt, err := idem.StepWithLookup(ctx, "first provider", bankWithoutKeys, send, find)
-		if err != nil && withdraw(ctx, "first provider") {
+		if err != nil && idem.Withdraw(ctx, "first provider") {
 			return p.chargeWithoutReply(ctx)
 		}
 		return receipt, err
