@@ -251,3 +251,20 @@ func (b *testStore) anotherProcess() *testStore {
 	}
 	return b
 }
+
+// The client escapes every zero byte, which would double this outcome.
+func TestOutcomeThatAlmostFillsAPacketIsImportedWithInterpolateParams(t *testing.T) {
+	t.Parallel()
+	s := servers["mariadb"]
+	s.params = "&interpolateParams=true"
+	b := s.open(t)
+	var packet int
+	testenv.Must(t, b.db.Get(&packet, "SELECT @@max_allowed_packet"))
+	large := paymentEntries("payments", "export", driver.StateCompleted, anHourAgo())[0]
+	large.Payload = make([]byte, packet*6/10)
+
+	b.mustImport([]driver.Entry{large})
+	if got, err := b.Inspect(t.Context(), driver.InspectParams{Key: large.Key}); err != nil || len(got.Record.Outcome) != len(large.Payload) {
+		t.Errorf("got %d bytes and %v, want %d", len(got.Record.Outcome), err, len(large.Payload))
+	}
+}
