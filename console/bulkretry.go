@@ -1,7 +1,9 @@
 package console
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -23,37 +25,50 @@ type bulkRetry struct {
 	path, template, title string
 	noun                  string // what the page retries, capitalized and in the plural
 
-	find  func(s *admin.Store, ctx context.Context, operation, function string) (admin.FailedCalls, error)
-	retry func(s *admin.Store, ctx context.Context, calls admin.FailedCalls, why admin.Reason) (int, error)
-
-	// joinedAt returns when a call became one of the page's. The calls are sorted by it.
-	joinedAt func(*admin.FailedCall) time.Time
+	// preview also returns the skipped calls, if the page lists each one.
+	preview func(ctx context.Context, s *admin.Store, sel admin.Selection) (*admin.Preview, admin.FailedCalls, error)
+	retry   func(ctx context.Context, s *admin.Store, sel admin.Selection, why admin.Reason) (int, error)
 }
 
 var deadLettersPage = &bulkRetry{
 	path: "dead-letters", template: "deadletters", title: "Dead letters", noun: "Jobs",
-	find: (*admin.Store).DeadLetters, retry: (*admin.Store).RetryDeadLetters,
-	joinedAt: func(job *admin.FailedCall) time.Time { return job.FailedAt },
+	preview: func(ctx context.Context, s *admin.Store, sel admin.Selection) (*admin.Preview, admin.FailedCalls, error) {
+		all, err := s.DeadLetters(ctx, sel.Operation, sel.Function)
+		chosen := all.Select(sel)
+		return chosen.Preview(), chosen.Skipped(), err
+	},
+	retry: func(ctx context.Context, s *admin.Store, sel admin.Selection, why admin.Reason) (int, error) {
+		all, err := s.DeadLetters(ctx, sel.Operation, sel.Function)
+		if err != nil {
+			return 0, err
+		}
+		return s.RetryDeadLetters(ctx, all.Select(sel), why)
+	},
 }
 
 var unfinishedPage = &bulkRetry{
 	path: "unfinished", template: "unfinished", title: "Unfinished calls", noun: "Calls",
-	find: func(s *admin.Store, ctx context.Context, operation, function string) (admin.FailedCalls, error) {
-		calls, _, err := s.PendingCalls(ctx, operation, function)
-		return calls, err
+	preview: func(ctx context.Context, s *admin.Store, sel admin.Selection) (*admin.Preview, admin.FailedCalls, error) {
+		preview, err := s.PreviewPendingCalls(ctx, sel)
+		return preview, nil, err
 	},
-	retry:    (*admin.Store).RunPendingCalls,
-	joinedAt: func(call *admin.FailedCall) time.Time { return call.Began },
+	retry: func(ctx context.Context, s *admin.Store, sel admin.Selection, why admin.Reason) (int, error) {
+		return s.RunPendingCalls(ctx, sel, why)
+	},
 }
+
+// titlesByStatus has the statuses to which the page of unfinished calls can be limited.
+var titlesByStatus = map[admin.Status]string{admin.Waiting: "Waiting calls", admin.Unknown: "Calls that are still asking"}
 
 // bulkRetryData contains the data for a [bulkRetry] page.
 type bulkRetryData struct {
-	Operation, Function string
-	Containing          string // the page has only the calls whose error contains this
+	admin.Selection
 
-	Calls, Skipped     admin.FailedCalls
-	Errors, MoreErrors []admin.FailedCalls
-	Newest             int64 // when the last of the calls joined them, in µs since 1970
+	Title      string
+	All        *admin.Preview
+	Skipped    admin.FailedCalls
+	Errors     []*admin.Summary
+	MoreErrors int
 
 	Address       string
 	Results       bool
@@ -63,37 +78,36 @@ type bulkRetryData struct {
 	Overdue       string // see [admin.OverdueWarning]
 }
 
-// findCalls returns the part of the page that the URL selects.
-func (h *handler) findCalls(ctx context.Context, kind *bulkRetry, query url.Values) (bulkRetryData, error) {
-	page := bulkRetryData{Operation: query.Get("operation"), Function: query.Get("function"), Results: h.showResults}
+// selection returns the calls that a page's URL selects, and that page's own address.
+func (h *handler) selection(kind *bulkRetry, query url.Values) (sel admin.Selection, address string) {
+	sel = admin.Selection{Operation: query.Get("operation"), Function: query.Get("function")}
 	if h.showResults { // otherwise, a search would reveal the messages
-		page.Containing = query.Get("containing")
+		sel.Containing = query.Get("containing")
 	}
-	page.Address = kind.path + "?" + url.Values{"operation": {page.Operation}, "function": {page.Function}, "containing": {page.Containing}}.Encode()
-	if page.Operation == "" || page.Function == "" {
-		return page, nil
+	kept := url.Values{"operation": {sel.Operation}, "function": {sel.Function}, "containing": {sel.Containing}}
+	if status := admin.Status(query.Get("status")); kind == unfinishedPage && titlesByStatus[status] != "" {
+		sel.Status = status
+		kept.Set("status", string(status))
 	}
-	all, err := kind.find(h.store, ctx, page.Operation, page.Function)
-	page.Calls = all.Containing(page.Containing)
-	return page, err
+	return sel, kind.path + "?" + kept.Encode()
 }
 
-func (h *handler) showBulkRetry(r *http.Request, kind *bulkRetry, problem string) (response, error) {
-	page, err := h.findCalls(r.Context(), kind, r.URL.Query())
-	if err != nil {
-		return response{}, err
+func (h *handler) showBulkRetry(r *http.Request, kind *bulkRetry, problem string) (_ response, err error) {
+	page := bulkRetryData{All: new(admin.Preview), Results: h.showResults}
+	page.Selection, page.Address = h.selection(kind, r.URL.Query())
+	page.Title = cmp.Or(titlesByStatus[page.Status], kind.title)
+	if page.Operation != "" && page.Function != "" {
+		if page.All, page.Skipped, err = kind.preview(r.Context(), h.store, page.Selection); err != nil {
+			return response{}, err
+		}
 	}
-	if len(page.Calls) > 0 {
-		page.Newest = kind.joinedAt(page.Calls.Newest()).UnixMicro()
-	}
-	page.Skipped = page.Calls.Skipped()
-	page.Errors, page.MoreErrors = splitAt(page.Calls.ByError(), maxErrorsShown)
+	page.Errors, page.MoreErrors = page.All.ByError(maxErrorsShown)
 	page.User, page.Refusal = h.authorizedUser(r)
 	page.Done, page.IsGood = dueMessage(r.URL.Query(), kind.noun)
 	page.Problem = problem
 	wereOverdue, _ := strconv.Atoi(r.URL.Query().Get("overdue")) // a retry resets the due times that showed it
-	page.Overdue = admin.OverdueWarning(max(page.Calls.Overdue(), min(wereOverdue, page.Calls.Due())))
-	return response{template: kind.template, title: kind.title, data: page, address: page.Address}, nil
+	page.Overdue = admin.OverdueWarning(max(page.All.Overdue, min(wereOverdue, page.All.Due)))
+	return response{template: kind.template, title: page.Title, data: page, address: page.Address}, nil
 }
 
 // applyBulkRetry retries the calls that the user chose on the page, which is their confirmation.
@@ -114,22 +128,20 @@ func (h *handler) applyBulkRetry(r *http.Request, kind *bulkRetry) (response, er
 	return h.submissions.once(r, user, func() (response, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), bulkChangeTimeout)
 		defer cancel()
-		page, err := h.findCalls(ctx, kind, r.URL.Query())
-		if err != nil {
-			return response{}, err
-		}
+		sel, address := h.selection(kind, r.URL.Query())
 		// The user hasn't seen a call that failed later, such as a job that a colleague just retried.
-		chosen := page.Calls.Where(func(c *admin.FailedCall) bool {
-			return kind.joinedAt(c).UnixMicro() <= newest && (errorID == anyError || errorID == c.ErrorID())
-		})
-		n, err := kind.retry(h.store, ctx, chosen, admin.Reason{Who: user, Why: why})
-		if err != nil {
+		sel.Until = time.UnixMicro(newest)
+		if errorID != anyError {
+			sel.ErrorID = errorID
+		}
+		n, err := kind.retry(ctx, h.store, sel, admin.Reason{Who: user, Why: why})
+		if err != nil && !errors.Is(err, admin.ErrNotUnsent) { // a URL without a function selects nothing
 			return response{}, err
 		}
 		done := url.Values{"due": {strconv.Itoa(n)}}
-		if overdue := chosen.Overdue(); overdue > 0 {
+		if overdue, _ := strconv.Atoi(r.PostForm.Get("overdue-" + errorID)); overdue > 0 {
 			done.Set("overdue", strconv.Itoa(overdue))
 		}
-		return response{redirect: page.Address + "&" + done.Encode()}, nil
+		return response{redirect: address + "&" + done.Encode()}, nil
 	})
 }

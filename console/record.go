@@ -37,6 +37,36 @@ type recordData struct {
 	Sample, StepSample *admin.Outcome // recent results of the function, and of StepToSettle
 }
 
+// Advice says what the record's state means, and what to do about it.
+func (d recordData) Advice() admin.Advice {
+	if d.SearchedSteps {
+		return d.Record.AdviseAfterSearch(d.Interrupted)
+	}
+	return d.Record.Advise()
+}
+
+// Headline is the advice as sentences. It has no remedies for a user who can't see their forms.
+func (d recordData) Headline() string {
+	advice := d.Advice()
+	if d.User == "" {
+		advice.Remedies = nil
+	}
+	text := asSentences(advice.Explain(actionNames))
+	if r := &d.Record; r.ExpiresUnsettled() {
+		text += " Settle it within " + formatDuration(r.LifeLeft) + ", because " + admin.ExpiryWarning + "."
+	}
+	return text
+}
+
+// RecommendsEnding reports whether a step that took effect calls for ending the call, rather than continuing it.
+func (d recordData) RecommendsEnding() bool { return d.Advice().Recommends(admin.EndCall) }
+
+// IsProcessing reports whether all that the call needs is for its provider to finish a request.
+func (d recordData) IsProcessing() bool {
+	w := d.Record.Wait
+	return w != nil && w.IsAccepted && len(d.Interrupted) <= len(d.Record.OpenLookups)
+}
+
 // IsSaga reports whether the page offers to continue the call, instead of asking whether it ran.
 func (d recordData) IsSaga() bool {
 	return !d.Record.IsWaitingJob() && !d.Record.Committed() && (d.Record.HasProgress() || len(d.Interrupted) > 0)
@@ -64,7 +94,7 @@ func (d recordData) StepToSettle() string {
 	switch {
 	case len(d.Interrupted) == 1:
 		return d.Interrupted[0]
-	case len(d.Interrupted) == 0 && d.Record.SettledStep != nil && d.Record.Status == admin.Unknown:
+	case len(d.Interrupted) == 0 && d.Record.OffersStepCorrection():
 		return d.Record.SettledStep.Name
 	}
 	return ""

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -32,13 +33,12 @@ func timeline(r admin.Record, now time.Time) []timelineSpan {
 	case r.WasLookingUp():
 		add("since", "began %s ago, still unknown", now.Sub(r.Began))
 	case !r.CompletedAt.IsZero():
-		// This isn't always how long the function ran, because an operator or Resume may end the
-		// call days later.
+		// This counts from the first run, because the last one may be only a lookup, days later.
 		label := "outcome recorded after %s"
 		if r.Status == admin.Unknown {
 			label = "became unknown after %s"
 		}
-		add("run", label, r.CompletedAt.Sub(r.ClaimedAt))
+		add("run", label, r.CompletedAt.Sub(cmp.Or(r.Began, r.ClaimedAt)))
 		add("since", string(r.Status)+" for %s", now.Sub(r.CompletedAt))
 	case r.Status == admin.Running:
 		add("run", "running for %s", now.Sub(r.ClaimedAt))

@@ -29,15 +29,16 @@ func (f *changeFlags) retryDeadLetters(cmd *cobra.Command, s *admin.Store, funct
 		return fmt.Errorf(`%w because %q has no dead letters in operation %q; check the names with "idem list --dead-letters"`,
 			errNotConfirmed, function, f.record.operation)
 	}
-	chosen := all.Containing(errorText)
+	chosen := all.Select(admin.Selection{Containing: errorText})
 	if len(chosen) == 0 {
-		printErrors(cmd, all)
+		printErrors(cmd, all.Preview())
 		return fmt.Errorf("%w because none of these errors contains %q", errNotConfirmed, errorText)
 	}
 
-	printErrors(cmd, chosen)
+	preview := chosen.Preview()
+	printErrors(cmd, preview)
 	printSkipped(cmd, chosen.Skipped())
-	wanted := chosen.Retryable()
+	wanted := preview.Retryable()
 	if wanted == 0 {
 		return fmt.Errorf("%w because all of these dead letters were skipped", errNotConfirmed)
 	}
@@ -60,26 +61,26 @@ func (f *changeFlags) retryDeadLetters(cmd *cobra.Command, s *admin.Store, funct
 	return printJobsDue(cmd, n)
 }
 
-func printErrors(cmd *cobra.Command, letters admin.FailedCalls) {
-	printErrorTable(cmd.OutOrStdout(), letters, table.Row{"jobs", "skipped", "first failed", "last failed"}, func(group admin.FailedCalls) table.Row {
-		return table.Row{len(group), len(group.Skipped()), humanize.Time(group.Oldest().FailedAt), humanize.Time(group.Newest().FailedAt)}
+func printErrors(cmd *cobra.Command, letters *admin.Preview) {
+	printErrorTable(cmd.OutOrStdout(), letters, table.Row{"jobs", "skipped", "first failed", "last failed"}, func(group *admin.Summary) table.Row {
+		return table.Row{group.Calls, group.Skipped, humanize.Time(group.Oldest.FailedAt), humanize.Time(group.Newest)}
 	})
 }
 
 // printErrorTable prints a row for each of the calls' errors, with the message after the given columns.
-func printErrorTable(out io.Writer, calls admin.FailedCalls, header table.Row, columns func(group admin.FailedCalls) table.Row) {
-	groups := calls.ByError()
+func printErrorTable(out io.Writer, calls *admin.Preview, header table.Row, columns func(group *admin.Summary) table.Row) {
+	groups, more := calls.ByError(maxErrorsShown)
 	t := newTable(out)
 	t.AppendHeader(append(header, "error"))
-	for _, group := range groups[:min(len(groups), maxErrorsShown)] {
-		text := fmt.Sprintf("%.*s", maxErrorLength, group.Oldest().Error)
-		if situation := group.Oldest().Situation; situation != "" {
+	for _, group := range groups {
+		text := fmt.Sprintf("%.*s", maxErrorLength, group.Oldest.Error)
+		if situation := group.Oldest.Situation; situation != "" {
 			text = strings.TrimSpace("(" + situation + ") " + text)
 		}
 		t.AppendRow(append(columns(group), text))
 	}
 	t.Render()
-	if more := len(groups) - maxErrorsShown; more > 0 {
+	if more > 0 {
 		_, _ = fmt.Fprintf(out, "There are %d more errors. Use --error to choose by a part of the message.\n", more)
 	}
 }

@@ -65,7 +65,7 @@ func TestEveryDeadLetterIsListedAlthoughOnlySomeErrorsAreSummarized(t *testing.T
 		fail := s.deadLetters()
 		const count = admin.DefaultLimit + 1
 		for i := range count {
-			fail(strconv.Itoa(i), "order "+strconv.Itoa(i))
+			fail(strconv.Itoa(i), "code E"+strconv.Itoa(i))
 		}
 		attempt(s.t, s.operation("payments", idem.AtMostOnce), "paid", nil)
 

@@ -60,11 +60,12 @@ func TestCommandRetriesTheDeadLettersWithOneError(t *testing.T) {
 	t.Parallel()
 	address := newFile(t)
 	op := operation(t, open(t, address), "events", idem.AtLeastOnce)
+	causes := map[string]string{"ev-1": "no topic", "ev-2": "no topic", "ev-3": "a decline"}
 	publish, err := idem.Later(op, "publish", idem.KeyOf(strings.Clone), func(_ context.Context, key string) error {
-		return idem.Permanent(errors.New("failed with " + key))
+		return idem.Permanent(errors.New("failed with " + causes[key]))
 	})
 	testenv.Must(t, err)
-	for _, key := range []string{"no topic 1", "no topic 2", "a decline"} {
+	for key := range causes {
 		testenv.Must(t, errors.Join(publish(t.Context(), key), op.Drain(t.Context())))
 	}
 
@@ -76,7 +77,7 @@ func TestCommandRetriesTheDeadLettersWithOneError(t *testing.T) {
 	wantChange(t, address, exitDone, "Jobs now due: 2", append(retry, "--error", "no topic")...)
 	wantChange(t, address, exitNotChanged, "none of these errors", append(retry, "--error", "no topic")...)
 
-	for flags, want := range map[string]int{"--dead-letters": 1, "--since=1h": 3, "--until=1h": 0, "--key=a decline": 1} {
+	for flags, want := range map[string]int{"--dead-letters": 1, "--since=1h": 3, "--until=1h": 0, "--key=ev-3": 1} {
 		if page := parse[struct{ Records []recordJSON }](t, command(t, "list", flags, "--json", "--store", address)); len(page.Records) != want {
 			t.Errorf("%s: got %+v, want %d records", flags, page.Records, want)
 		}

@@ -13,21 +13,15 @@ import (
 	"github.com/idem-go/idem/internal/admin"
 )
 
-// runPendingCalls implements --function for a resumable function. It runs only the calls that it showed.
-func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all admin.FailedCalls, errorText string) error {
+// runPendingCalls implements --function for a resumable function. It runs no call that's newer than those that it showed.
+func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, sel admin.Selection, chosen *admin.Preview) error {
 	out := cmd.OutOrStdout()
-	chosen := all.Containing(errorText)
-	if len(chosen) == 0 {
-		printPendingErrors(out, all)
-		return fmt.Errorf("%w because none of these errors contains %q", errNotConfirmed, errorText)
-	}
-
 	printPendingErrors(out, chosen)
-	for _, group := range chosen.Skipped().BySkip() {
+	for _, group := range chosen.BySkip() {
 		_, _ = fmt.Fprintf(out, "Skipping %s, such as %s, because %s.\n",
-			english.Plural(len(group), "call", ""), shellQuote(hexName(group.Oldest().Name).Key), group.Oldest().Skip)
+			english.Plural(group.Calls, "call", ""), shellQuote(hexName(group.Oldest.Name).Key), group.Oldest.Skip)
 	}
-	due, wanted := chosen.Due(), chosen.Retryable()
+	due, wanted := chosen.Due, chosen.Retryable()
 	if due > 0 {
 		_, _ = fmt.Fprintf(out, "Already due, and waiting only for Resume: %s.\n", humanize.Comma(int64(due)))
 	}
@@ -35,12 +29,12 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 		_, _ = fmt.Fprintln(out, warning)
 	}
 	promise := " They'll run when Resume picks them up."
-	if warning := admin.OverdueWarning(chosen.Overdue()); warning != "" {
+	if warning := admin.OverdueWarning(chosen.Overdue); warning != "" {
 		_, _ = fmt.Fprintln(out, warning)
 		promise = ""
 	}
 	switch {
-	case due == len(chosen):
+	case due == chosen.Calls:
 		return fmt.Errorf("%w because all of these calls are already due", errNotConfirmed)
 	case wanted == 0 && due > 0:
 		return fmt.Errorf("%w because these calls are already due or were skipped", errNotConfirmed)
@@ -53,7 +47,8 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 		}
 	}
 
-	n, err := s.RunPendingCalls(cmd.Context(), chosen, f.reason)
+	sel.Until = chosen.Newest
+	n, err := s.RunPendingCalls(cmd.Context(), sel, f.reason)
 	switch {
 	case err != nil:
 		return fmt.Errorf("made %d of %d calls due; run the command again for the rest: %w", n, wanted, err)
@@ -66,13 +61,27 @@ func (f *changeFlags) runPendingCalls(cmd *cobra.Command, s *admin.Store, all ad
 	return err
 }
 
-func printPendingErrors(out io.Writer, calls admin.FailedCalls) {
-	printErrorTable(out, calls, table.Row{"calls", "skipped", "oldest began", "first window ends"}, func(group admin.FailedCalls) table.Row {
+// explainNoMatch shows the errors that the function's calls do have, if it has any calls.
+func explainNoMatch(cmd *cobra.Command, s *admin.Store, sel admin.Selection) error {
+	all, err := s.PreviewPendingCalls(cmd.Context(), admin.Selection{Operation: sel.Operation, Function: sel.Function})
+	switch {
+	case err != nil:
+		return err
+	case all.Calls == 0:
+		return fmt.Errorf("%w because %q has no unfinished calls in operation %q; for jobs, --error requires --dead-letters",
+			errNotConfirmed, sel.Function, sel.Operation)
+	}
+	printPendingErrors(cmd.OutOrStdout(), all)
+	return fmt.Errorf("%w because none of these errors contains %q", errNotConfirmed, sel.Containing)
+}
+
+func printPendingErrors(out io.Writer, calls *admin.Preview) {
+	printErrorTable(out, calls, table.Row{"calls", "skipped", "oldest began", "first window ends"}, func(group *admin.Summary) table.Row {
 		windowEnd := ""
-		if end := group.FirstWindowEnd(); !end.IsZero() {
+		if end := group.FirstWindowEnd; !end.IsZero() {
 			windowEnd = humanize.Time(end)
 		}
-		return table.Row{len(group), len(group.Skipped()), humanize.Time(group.Oldest().Began), windowEnd}
+		return table.Row{group.Calls, group.Skipped, humanize.Time(group.Oldest.Began), windowEnd}
 	})
 }
 

@@ -33,13 +33,14 @@ type openLookupJSON struct {
 	Step       string    `json:"step"`
 	SentAt     time.Time `json:"sentAt,omitzero"`
 	AcceptedAt time.Time `json:"acceptedAt,omitzero"`
+	ID         string    `json:"id,omitempty"` // the provider's
 	StepKey    string    `json:"stepKey,omitempty"`
 }
 
 func toOpenLookupsJSON(open []admin.OpenLookup) (all []openLookupJSON) {
 	for i := range open {
 		l := &open[i]
-		all = append(all, openLookupJSON{Step: l.Name, SentAt: l.SentAt.UTC(), AcceptedAt: l.AcceptedAt.UTC(), StepKey: l.Key})
+		all = append(all, openLookupJSON{Step: l.Name, SentAt: l.SentAt.UTC(), AcceptedAt: l.AcceptedAt.UTC(), ID: l.ID, StepKey: l.Key})
 	}
 	return all
 }
@@ -57,6 +58,9 @@ func addOpenLookupRows(r *admin.Record, row func(name string, value any)) {
 			text = "accepted " + formatTime(l.AcceptedAt)
 		case !l.SentAt.IsZero():
 			text = "sent " + formatTime(l.SentAt)
+		}
+		if l.ID != "" {
+			text += " as " + l.ID
 		}
 		if l.Key != "" {
 			text += ", with the key " + l.Key

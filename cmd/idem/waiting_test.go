@@ -1,10 +1,12 @@
 package main
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/suites/payouts"
 )
 
@@ -57,5 +59,29 @@ func TestCommandPrintsNoKeyThatAStepDidNotSendUnlessAsked(t *testing.T) {
 		if r := command(t, append(args, "payout", "--no-check")...); r.status != exitDone {
 			t.Errorf("got %+v, want a key", r)
 		}
+	}
+}
+
+func TestHeldBackCallIsEndedAsItsStatusSaysWithoutAnOverride(t *testing.T) {
+	t.Parallel()
+	address := newFile(t)
+	service := payouts.Start(t, open(t, address), time.Hour, payouts.Bank{IsSlow: true})
+	service.Pay(1)
+	service.Set(payouts.Bank{Step: "pay backup"})
+	testenv.Must(t, service.Op.Wake(t.Context(), "send", "po-1"))
+	service.ResumeAfter(10 * time.Millisecond)
+
+	shown := command(t, "show", "po-1", "--store", address).stdout
+	for _, want := range []string{"with idem resolve --succeeded; that skips the rest", "finish that work yourself", " as tr_1"} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("got %s, want %q", shown, want)
+		}
+	}
+	fence := parse[recordJSON](t, command(t, "show", "po-1", "--json", "--store", address)).Fence
+	resolve := []string{"resolve", "po-1", "--fence", strconv.FormatInt(fence, 10)}
+	wantChange(t, address, exitFailed, "use idem resolve --succeeded without --step", append(resolve, "--step", "pay", "--succeeded", `"tr_1"`)...)
+	wantChange(t, address, exitDone, "finish that work yourself", append(resolve, "--succeeded", `"tr_1"`)...)
+	if service.ResumeAfter(0); service.Seen().Requests != 1 {
+		t.Errorf("got %+v, want one request", service.Seen())
 	}
 }

@@ -54,8 +54,7 @@ func (s *distantStore) newPayments(b *testing.B, charge chargeStep, send sendFun
 func (s *distantStore) runPendingPayments(b *testing.B) {
 	b.Helper()
 	tools := admin.New(s.store, func(context.Context, admin.Change) {})
-	calls, _, err := tools.PendingCalls(b.Context(), "payments", "charge")
-	testenv.Must(b, err)
+	calls := admin.Selection{Operation: "payments", Function: "charge"}
 	testenv.Must(b, testenv.ErrorOf(tools.RunPendingCalls(b.Context(), calls, admin.Reason{Who: "ann", Why: "the outage is over"})))
 }
 

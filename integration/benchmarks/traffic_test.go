@@ -11,6 +11,7 @@ import (
 // traffic counts what clients ask of a server.
 type traffic struct {
 	trips   atomic.Int64
+	fetched atomic.Int64 // the bytes of the server's replies
 	commits atomic.Int64 // only on PostgreSQL, and including transactions that only read
 }
 
@@ -45,6 +46,7 @@ var readyOutsideTx = []byte("Z\x00\x00\x00\x05I")
 
 func (c *countedClient) Write(p []byte) (int, error) {
 	c.awaitsReply.Store(false)
+	c.traffic.fetched.Add(int64(len(p)))
 	if bytes.HasSuffix(p, readyOutsideTx) {
 		c.traffic.commits.Add(1)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,7 +13,7 @@ import (
 type FailedCall struct {
 	Record
 
-	Error    string    // the failure's message, or why it can't be shown; a call's lacks its keys, and is empty for a healthy wait
+	Error    string    // the failure's message, or why it can't be shown; it lacks the call's keys, and is empty for a healthy wait
 	FailedAt time.Time // by the store's clock; zero for an unfinished call without a stored error
 	Skip     string    // why a bulk retry leaves it alone, or "" if it doesn't or IsDue is true
 	IsDue    bool      // an operator already made this unfinished call due, so it waits only for Resume
@@ -22,7 +21,7 @@ type FailedCall struct {
 	// Situation says what a call waits for, or that its outcome is unknown. Unlike Error, it's idem's own text.
 	Situation string
 
-	message string // a call's error with its keys
+	message string // the error with its keys
 }
 
 func (c *FailedCall) cause() string { return c.Situation + c.Error }
@@ -35,11 +34,30 @@ func (c *FailedCall) ErrorID() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// FailedCalls lists one function's dead letters or unfinished calls, oldest first.
+// Since returns when the call began, or when the dead letter failed.
+func (c *FailedCall) Since() time.Time {
+	if c.Function() != "" {
+		return c.FailedAt
+	}
+	return c.Began
+}
+
+func (c *FailedCall) compareAge(other *FailedCall) int {
+	return cmp.Or(c.Since().Compare(other.Since()), cmp.Compare(c.Key, other.Key))
+}
+
+// contains reports whether the call's error contains text in any case, as stored or as it's shown.
+func (c *FailedCall) contains(text string) bool {
+	text = strings.ToLower(text)
+	return text == "" || slices.ContainsFunc([]string{c.Error, Printable(c.Error), c.Situation, c.message}, func(shown string) bool {
+		return strings.Contains(strings.ToLower(shown), text)
+	})
+}
+
+// FailedCalls lists one function's dead letters, or some of its unfinished calls.
 type FailedCalls []FailedCall
 
-// Where returns the calls for which keep is true.
-func (all FailedCalls) Where(keep func(*FailedCall) bool) (kept FailedCalls) {
+func (all FailedCalls) where(keep func(*FailedCall) bool) (kept FailedCalls) {
 	for i := range all {
 		if keep(&all[i]) {
 			kept = append(kept, all[i])
@@ -48,73 +66,28 @@ func (all FailedCalls) Where(keep func(*FailedCall) bool) (kept FailedCalls) {
 	return kept
 }
 
-// Containing returns the calls whose error contains text in any case, as stored or as it's shown.
-func (all FailedCalls) Containing(text string) FailedCalls {
-	text = strings.ToLower(text)
-	return all.Where(func(c *FailedCall) bool {
-		return slices.ContainsFunc([]string{c.Error, Printable(c.Error), c.Situation, c.message}, func(shown string) bool {
-			return strings.Contains(strings.ToLower(shown), text)
-		})
-	})
-}
+// Select returns the calls with the selected error and age.
+func (all FailedCalls) Select(sel Selection) FailedCalls { return all.where(sel.matches) }
 
 // Skipped returns the calls that a bulk retry cannot run.
 func (all FailedCalls) Skipped() FailedCalls {
-	return all.Where(func(c *FailedCall) bool { return c.Skip != "" })
+	return all.where(func(c *FailedCall) bool { return c.Skip != "" })
 }
 
-// Due counts the calls that need no retry, because they're already due.
-func (all FailedCalls) Due() int {
-	return len(all.Where(func(c *FailedCall) bool { return c.IsDue }))
-}
-
-// Retryable counts the calls that are neither skipped nor due.
-func (all FailedCalls) Retryable() int { return len(all.Where((*FailedCall).isRetryable)) }
-
-// Oldest returns the first call. The list must not be empty.
-func (all FailedCalls) Oldest() *FailedCall { return &all[0] }
-
-// Newest returns the last call. The list must not be empty.
-func (all FailedCalls) Newest() *FailedCall { return &all[len(all)-1] }
-
-// FirstWindowEnd returns when the first of the calls' rerun windows ends, or the zero time if they
-// have none.
-func (all FailedCalls) FirstWindowEnd() (first time.Time) {
+// Preview summarizes the calls.
+func (all FailedCalls) Preview() *Preview {
+	p := newPreview()
 	for i := range all {
-		first = earlier(first, all[i].WindowEnd)
+		p.add(&all[i])
 	}
-	return first
+	return p
 }
 
-// earlier returns the earlier of two times, ignoring a zero one.
-func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
-		return b
-	}
-	return a
-}
-
-// ByError groups the calls by their situation and error, the most common first.
-func (all FailedCalls) ByError() []FailedCalls {
-	return all.groupBy((*FailedCall).cause)
-}
-
-// BySituation is like [FailedCalls.ByError], but ignores the errors.
-func (all FailedCalls) BySituation() []FailedCalls {
-	return all.groupBy(func(c *FailedCall) string { return c.Situation })
-}
-
-// BySkip groups the calls by their Skip reason, the most common first.
-func (all FailedCalls) BySkip() []FailedCalls {
-	return all.groupBy(func(c *FailedCall) string { return c.Skip })
-}
-
-func (all FailedCalls) groupBy(text func(*FailedCall) string) []FailedCalls {
-	groups := map[string]FailedCalls{}
+// WithoutErrors returns the calls with only their situation as their cause.
+func (all FailedCalls) WithoutErrors() FailedCalls {
+	all = slices.Clone(all)
 	for i := range all {
-		groups[text(&all[i])] = append(groups[text(&all[i])], all[i])
+		all[i].Error, all[i].message = "", ""
 	}
-	return slices.SortedFunc(maps.Values(groups), func(a, b FailedCalls) int {
-		return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(text(&a[0]), text(&b[0])))
-	})
+	return all
 }

@@ -43,5 +43,5 @@ func (r Record) ExplainLostResponse() string {
 	if r.HasCommitMark {
 		return "the transaction committed, but " + cause + ", so " + retry
 	}
-	return cause + ", so the handler may or may not have taken effect; " + retry
+	return cause + ", so the handler may or may not have taken effect, and " + retry
 }

@@ -2,10 +2,12 @@ package admin
 
 import (
 	"context"
+	"hash/maphash"
 	"strconv"
 	"time"
 
 	"github.com/idem-go/idem/driver"
+	"github.com/idem-go/idem/internal/format/callstate"
 )
 
 // CallIsOverdue reports whether Resume should have looked at an unfinished call some time ago.
@@ -38,9 +40,6 @@ func OverdueWarning(overdue int) string {
 	return "No process has picked up " + calls + ", so a retry may not help. " + checksForOverdueCall
 }
 
-// Overdue counts the calls from [Store.PendingCalls] for which [Record.CallIsOverdue] is true.
-func (all FailedCalls) Overdue() int { return len(all.Where((*FailedCall).CallIsOverdue)) }
-
 // CheckOldestCalls sets each function's OldestIsOverdue, with one request for each.
 func (s *Store) CheckOldestCalls(ctx context.Context, functions []*PendingFunction) error {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
@@ -55,23 +54,36 @@ func (s *Store) CheckOldestCalls(ctx context.Context, functions []*PendingFuncti
 	return nil
 }
 
-// addDueTimes sets the NextRun of the calls that are due, which a list doesn't show.
-func (s *Store) addDueTimes(ctx context.Context, calls FailedCalls) error {
-	dueAt := map[driver.Key]time.Time{}
-	isRead := map[string]bool{} // by scope
-	for i := range calls {
-		key := calls[i].Stored
-		if !isRead[key.Scope] {
-			isRead[key.Scope] = true
-			if err := s.forEachDueKey(ctx, key.Scope, func(k *driver.UnfinishedKey) { dueAt[k.Key] = k.DueAt }); err != nil {
-				return err
-			}
-		}
-		if calls[i].NextRun = dueAt[key]; calls[i].Wait != nil { // it's due until Resume has seen its wait
-			calls[i].NextRun = calls[i].Wait.NextAsk
-		}
+// dueTimes knows since when calls are due, which a list doesn't show. It keeps only a hash of each due call that isn't
+// waiting, and while Resume keeps up, there are few of those.
+type dueTimes struct {
+	store  *Store
+	seed   maphash.Seed
+	isRead map[string]bool  // by scope
+	byKey  map[uint64]int64 // in µs since 1970
+}
+
+func newDueTimes(s *Store) *dueTimes {
+	return &dueTimes{store: s, seed: maphash.MakeSeed(), isRead: map[string]bool{}, byKey: map[uint64]int64{}}
+}
+
+// of returns the NextRun of a listed call that's due or waiting, and otherwise the zero time.
+func (d *dueTimes) of(ctx context.Context, call *Record) (_ time.Time, err error) {
+	if call.Wait != nil { // it's due until Resume has seen its wait
+		return call.Wait.NextAsk, nil
 	}
-	return nil
+	if scope := call.Stored.Scope; !d.isRead[scope] {
+		d.isRead[scope] = true
+		err = d.store.forEachDueKey(ctx, scope, func(k *driver.UnfinishedKey) {
+			if callstate.Of(&k.Record).Phase != callstate.Waiting {
+				d.byKey[maphash.Comparable(d.seed, k.Key)] = k.DueAt.UnixMicro()
+			}
+		})
+	}
+	if at, isDue := d.byKey[maphash.Comparable(d.seed, call.Stored)]; isDue {
+		return time.UnixMicro(at).UTC(), err
+	}
+	return time.Time{}, err
 }
 
 // forEachDueKey passes see the scope's jobs or calls that wait only for Resume. It may repeat some.

@@ -64,6 +64,10 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 		}
 	}
 	samples, err := s.Check(ctx, r, f)
+	// An override here would make the only safe remedy look like the one that pays again.
+	if errors.Is(err, errNoSample) && r.HeldBack != nil {
+		samples.warnings, err = append(samples.warnings, noSampleWarning), nil
+	}
 	review.Sample, review.Waived = samples.Recent(), samples.waived
 	if err != nil {
 		return review, err
@@ -83,45 +87,52 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 	return review, nil
 }
 
+const noSampleWarning = "No other result of this function was found, so compare yours with the function's result type."
+
 // interruptedWarnings names the interrupted steps that f would repeat, or end the call in.
 func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) ([]string, error) {
-	var format string
-	switch {
-	case f.action == driver.ResolveNotRun && !f.needsSettledSteps && r.MayBeSaga():
-		format = interruptedWarningFormat
+	repeatsSteps := f.action == driver.ResolveNotRun && !f.needsSettledSteps && r.MayBeSaga()
 	// A resumable call that failed in its first step may have no input, so it looks like any other call.
-	case f.Ends() && !f.isResponse && r.Status.Open() && r.NeedsClient() && len(r.Steps) == 0:
-		format = firstStepWarningFormat
-	default:
+	mayEndInFirstStep := f.Ends() && !f.isResponse && r.Status.Open() && r.NeedsClient() && len(r.Steps) == 0
+	mayEndInLaterStep := f.Ends() && r.isPartlyDone() && r.canContinueFromStep()
+	if !repeatsSteps && !mayEndInFirstStep && !mayEndInLaterStep {
 		return nil, nil
 	}
 
-	names, err := s.InterruptedSteps(ctx, r)
-	switch {
-	case err != nil:
+	switch names, err := s.InterruptedSteps(ctx, r); {
+	case err != nil || len(names) == 0:
 		return nil, err
-	case len(names) == 0:
-		return nil, nil
+	case repeatsSteps && r.AdviseAfterSearch(names).Recommends(EndCall):
+		return []string{fmt.Sprintf(interruptedWarningFormat, names) + endCallInsteadAdvice}, nil
+	case repeatsSteps:
+		return []string{fmt.Sprintf(interruptedWarningFormat, names) + recordStepFirstAdvice}, nil
+	case mayEndInFirstStep:
+		return []string{fmt.Sprintf(firstStepWarningFormat, names)}, nil
+	case len(names) == 1:
+		return []string{fmt.Sprintf(continueInsteadFormat, names[0])}, nil
 	}
-	return []string{fmt.Sprintf(format, names)}, nil
+	return nil, nil
 }
 
 // ReviewStep is like [Store.Review] for [Store.ResolveStep].
 func (s *Store) ReviewStep(ctx context.Context, r *Record, f StepFinding) (Review[StepFinding], error) {
 	samples, err := s.CheckStep(ctx, r, f)
-	if doubt := r.HeldBack.checkFinding(f); doubt != nil && f.Unchecked {
+	if accepted := r.acceptedWarning(f.name); f.result == nil && accepted != "" {
+		samples.warnings = append([]string{accepted + declineWarning}, samples.warnings...)
+	}
+	if doubt := r.checkFreesNoPayment(f); doubt != nil && f.Unchecked {
 		samples.warnings = append(samples.warnings, "You overrode this check: "+doubt.Error()+".")
 	} else if doubt != nil && (err == nil || errors.Is(err, ErrDoubtful)) { // one override covers both, so show the graver one
 		return Review[StepFinding]{Sample: samples.Recent()}, doubt
 	}
-	// A misspelled step has no samples either, and no override would help with that.
-	if errors.Is(err, errNoSample) {
-		isSame := func(stored []byte) bool { return bytes.Equal(stored, f.outcome) }
-		found := steprecord.Settlement{Call: r.raw, Name: f.name, Replace: f.Replace, IsSame: isSame}
-		err = cmp.Or(refusalOf(found.Check(ctx, s.driver)), err)
-	}
 	if samples.typed != nil {
 		f.outcome = outcome.TypedFromOperator(f.result, samples.typed)
+	}
+	// A misspelled step has no samples either. No override would help with that, or with a correction that comes too late.
+	if errors.Is(err, errNoSample) || f.Replace {
+		found := f.settlement()
+		found.Call, found.IsSame = r.raw, func(stored []byte) bool { return bytes.Equal(stored, f.outcome) }
+		err = cmp.Or(refusalOf(found.Check(ctx, s.driver)), err)
 	}
 	return Review[StepFinding]{Finding: f, Sample: samples.Recent(), Waived: samples.waived, Warnings: samples.warnings}, err
 }
@@ -145,7 +156,7 @@ func (e *SkipsStepsError) Error() string {
 func (*SkipsStepsError) Is(target error) bool { return target == ErrDoubtful }
 
 func (s *Store) checkSkipsNoSteps(ctx context.Context, r *Record) error {
-	if r.Input == nil || !r.Status.Open() {
+	if r.Input == nil || !r.Status.Open() || !r.canContinueFromStep() {
 		return nil
 	}
 	name, err := steprecord.Settleable(ctx, s.driver, &r.raw)

@@ -83,6 +83,13 @@ func (w *Wait) Reason() string {
 }
 
 func (r Record) explainWait() string {
+	if r.Status == Unknown {
+		return "the rerun window ended, but the call may still settle itself; " + r.explainNextAsk()
+	}
+	return r.explainNextAsk()
+}
+
+func (r Record) explainNextAsk() string {
 	switch w := r.Wait; {
 	case r.AwaitsRunNow():
 		return w.Reason() + "; it runs as soon as Resume picks it up"
@@ -112,22 +119,10 @@ func (r Record) isTooEarlyToSearch() bool {
 }
 
 // EarlySearchWarning says how many of the calls can't trust a search yet, or returns "" if all can.
-func (all FailedCalls) EarlySearchWarning() string {
-	early := all.Where(func(c *FailedCall) bool { return c.isRetryable() && c.isTooEarlyToSearch() })
-	if len(early) == 0 {
+func (s *Summary) EarlySearchWarning() string {
+	if s.earlySearches == 0 {
 		return ""
 	}
-	last := slices.MaxFunc(early, func(a, b FailedCall) int { return a.Wait.NextAsk.Compare(b.Wait.NextAsk) })
 	return fmt.Sprintf("For %d of these calls, a search can't be trusted yet, at the latest until %s. %s",
-		len(early), inUTC(last.Wait.NextAsk), earlySearchAdvice)
-}
-
-// NextAsk returns when the first of the waiting calls runs again, or the zero time if none waits.
-func (all FailedCalls) NextAsk() (first time.Time) {
-	for i := range all {
-		if w := all[i].Wait; w != nil {
-			first = earlier(first, w.NextAsk)
-		}
-	}
-	return first
+		s.earlySearches, inUTC(s.lastEarlySearchEnd), earlySearchAdvice)
 }

@@ -259,8 +259,9 @@ func TestDeadLettersWithLongErrorsCanBeToldApart(t *testing.T) {
 		m.enqueue(fmt.Errorf("%w: %s", errNoTopic, page), "a")
 		m.enqueue(fmt.Errorf("%w: %s", errRefused, page), "b")
 		all, err := admin.New(store, nil).DeadLetters(t.Context(), "mail", "send")
-		if chosen := all.Containing("no such topic"); err != nil || len(chosen) != 1 || len(all.ByError()) != 2 {
-			t.Errorf("got %d matches, %d errors, and %v, want 1 and 2", len(chosen), len(all.ByError()), err)
+		groups, _ := all.Preview().ByError(3)
+		if chosen := all.Select(admin.Selection{Containing: "no such topic"}); err != nil || len(chosen) != 1 || len(groups) != 2 {
+			t.Errorf("got %d matches, %d errors, and %v, want 1 and 2", len(chosen), len(groups), err)
 		}
 	})
 }

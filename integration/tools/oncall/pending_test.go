@@ -171,9 +171,9 @@ func TestDueCallsHaveTheTimeThatShowsWhetherTheyAreOverdue(t *testing.T) {
 		openConsole(t, store).get("unfinished?operation=payments&function=charge").submit("error", "any").want(http.StatusOK, "Calls now due: 2.")
 		time.Sleep(2*store.Capabilities().ClockPrecision + time.Millisecond)
 
-		calls, _, err := admin.New(store, nil).PendingCalls(t.Context(), "payments", "charge")
-		if timed := calls.Where(func(c *admin.FailedCall) bool { return !c.NextRun.IsZero() }); err != nil || len(timed) != 2 {
-			t.Errorf("got %d calls with a due time and %v, want 2", len(timed), err)
+		found, err := admin.New(store, nil).PreviewPendingCalls(t.Context(), admin.Selection{Operation: "payments", Function: "charge"})
+		if err != nil || found.Calls != 2 || found.Oldest.NextRun.IsZero() {
+			t.Errorf("got %+v and %v, want 2 calls, the oldest with a due time", found, err)
 		}
 	})
 }

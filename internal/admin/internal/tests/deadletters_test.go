@@ -62,7 +62,7 @@ func TestDeadLettersAreAHandlersJobsThatEndedWithoutSuccess(t *testing.T) {
 	d := stores.Memory(t)
 	o := newOutbox(t, d)
 	for id, err := range map[string]error{
-		"declined": errDeclined, "long": errLong, "sent": nil, "reopened": nil, "waiting": errBrokerDown, "ended": errBrokerDown,
+		"final": errDeclined, "wordy": errLong, "sent": nil, "reopened": nil, "waiting": errBrokerDown, "ended": errBrokerDown,
 	} {
 		o.call(id, err)
 	}
@@ -71,7 +71,7 @@ func TestDeadLettersAreAHandlersJobsThatEndedWithoutSuccess(t *testing.T) {
 	claimKey(t, d, engine.LastFailureKey(keyOfEvent("ended")), rerunnable) // a run crashed while it saved an error
 
 	wantDeadLetters(t, admin.New(&staged{fullStore: d}, ignore), map[string][2]string{
-		"declined": {errDeclined.Error()}, "long": {errLong.Error()}, "reopened": {"(no message)", noInput}, "ended": {"obsolete", noInput},
+		"final": {errDeclined.Error()}, "wordy": {errLong.Error()}, "reopened": {"(no message)", noInput}, "ended": {"obsolete", noInput},
 	})
 }
 
@@ -120,11 +120,11 @@ func TestLongErrorIsNotReplacedByALaterOutcome(t *testing.T) {
 func TestDeadLettersAreGroupedAndFoundByTheirErrorAsStoredOrShown(t *testing.T) {
 	t.Parallel()
 	letters := admin.FailedCalls{{Error: "declined"}, {Error: "no\ttopic"}, {Error: "no\ttopic"}}
-	if groups := letters.ByError(); len(groups) != 2 || len(groups[0]) != 2 || groups[1][0].Error != "declined" {
+	if groups, _ := letters.Preview().ByError(3); len(groups) != 2 || groups[0].Calls != 2 || groups[1].Oldest.Error != "declined" {
 		t.Errorf("got %v, want two groups, the larger one first", groups)
 	}
 	for _, text := range []string{"o\tt", `o\tt`} {
-		if got := len(letters.Containing(text)); got != 2 {
+		if got := len(letters.Select(admin.Selection{Containing: text})); got != 2 {
 			t.Errorf("%q: got %d dead letters, want 2", text, got)
 		}
 	}

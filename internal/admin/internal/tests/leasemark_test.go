@@ -51,7 +51,7 @@ func TestLateReleaseUnderAtMostOnceSaysNothingAboutAProvidersKey(t *testing.T) {
 		testenv.Must(t, testenv.ErrorOf(d.Release(t.Context(), driver.ReleaseParams{Key: c.Key, Token: c.Token, KeepOwner: true, Keep: time.Hour})))
 
 		if r := show(t, s, "order-7"); r.Status != admin.Unknown || r.MayBeForgottenByProvider() {
-			t.Errorf("got the status %q, because %s; want an unknown outcome without advice about a key", r.Status, r.ExplainStatus())
+			t.Errorf("got the status %q, because %s; want an unknown outcome without advice about a key", r.Status, r.Advise().Meaning)
 		}
 	})
 }

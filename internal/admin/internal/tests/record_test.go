@@ -53,7 +53,7 @@ func TestExplanationSaysWhatIsKnownAboutTheLastRun(t *testing.T) {
 	} {
 		c.record.Key, c.record.LifeLeft = keyIn("payments", "k"), time.Hour
 		r := show(t, admin.New(holding(t, c.record), ignore), "k")
-		if got := r.ExplainStatus(); !strings.Contains(got, c.want) {
+		if got := r.Advise().Meaning; !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q, want %q", c.record, got, c.want)
 		}
 		if want := c.record.Matches(driver.StateUncertain); r.ExpiresUnsettled() != want {

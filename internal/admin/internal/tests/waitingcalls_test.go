@@ -26,11 +26,13 @@ func showPayout(t *testing.T, s *admin.Store) admin.Record {
 	return showKey(t, s, admin.KeyOf(admin.Name{Operation: "payouts", Scopes: []string{"send"}, Key: "po-1"}))
 }
 
-func pendingPayouts(t *testing.T, s *admin.Store) admin.FailedCalls {
+var allPayouts = admin.Selection{Operation: "payouts", Function: "send"}
+
+func pendingPayouts(t *testing.T, s *admin.Store) *admin.Preview {
 	t.Helper()
-	calls, _, err := s.PendingCalls(t.Context(), "payouts", "send")
+	preview, err := s.PreviewPendingCalls(t.Context(), allPayouts)
 	testenv.Must(t, err)
-	return calls
+	return preview
 }
 
 func TestWaitingCallIsNeitherUnfinishedNorAJob(t *testing.T) {
@@ -55,7 +57,7 @@ func TestWaitingCallIsNeitherUnfinishedNorAJob(t *testing.T) {
 		if len(o.Pending) > 0 || o.Backlog.Calls > 0 || len(o.Waits) != 1 || o.Waits[0].Calls != 3 || !o.Waits[0].NextAsk.Equal(r.Wait.NextAsk) {
 			t.Fatalf("got %+v, want only three waiting calls", o)
 		}
-		if groups := pendingPayouts(t, s).ByError(); len(groups) != 1 || groups[0].Oldest().Error != "" {
+		if groups, _ := pendingPayouts(t, s).ByError(2); len(groups) != 1 || groups[0].Oldest.Error != "" {
 			t.Errorf("got %+v, want one group without the outage's error", groups)
 		}
 
@@ -105,12 +107,12 @@ func TestOutageIsOneGroupWithTheProvidersError(t *testing.T) {
 			`cannot tell whether step "pay" took effect, because its lookup failed: GET /transfers/…: search is down`,
 		} {
 			service.ResumeAfter(10 * time.Minute)
-			calls := pendingPayouts(t, s)
-			if groups := calls.ByError(); len(groups) != 1 || len(groups[0]) != 12 || groups[0].Oldest().Error != want {
-				t.Errorf("got %d groups, the first with %q, want one with %q", len(groups), groups[0].Oldest().Error, want)
+			if groups, _ := pendingPayouts(t, s).ByError(12); len(groups) != 1 || groups[0].Calls != 12 || groups[0].Oldest.Error != want {
+				t.Errorf("got %d groups, the first with %q, want one with %q", len(groups), groups[0].Oldest.Error, want)
 			}
-			if got := len(calls.Containing("po-7")); got != 1 {
-				t.Errorf("a search of the whole messages found %d calls, want 1", got)
+			found, err := s.PreviewPendingCalls(t.Context(), admin.Selection{Operation: "payouts", Function: "send", Containing: "po-7"})
+			if err != nil || found.Calls != 1 {
+				t.Errorf("a search of the whole messages found %+v and %v, want 1 call", found, err)
 			}
 		}
 	})
@@ -165,10 +167,10 @@ func TestOneRequestSettlesTheUnknownOutcomesThatAreAsking(t *testing.T) {
 					t.Fatalf("got %d unknown outcomes and %+v, want 150 of 151 to be asking", o.Unknown, o.Asking)
 				}
 				service.Set(payouts.Bank{})
-				if n, err := s.RunPendingCalls(t.Context(), pendingPayouts(t, s), onCall); n != 150 || err != nil {
+				if n, err := s.RunPendingCalls(t.Context(), allPayouts, onCall); n != 150 || err != nil {
 					t.Fatalf("got %d and %v, want 150 due calls", n, err)
 				}
-				if due := pendingPayouts(t, s).Due(); due != 150 {
+				if due := pendingPayouts(t, s).Due; due != 150 {
 					t.Errorf("got %d calls that are shown as due, want 150", due)
 				}
 				if service.ResumeAfter(0); len(service.Seen().Saved) != 150 || service.Seen().Requests != 150 {
@@ -188,7 +190,7 @@ func TestProvidersErrorOutlastsARunThatWasTooSoonToSearch(t *testing.T) {
 		for range 2 {
 			service.ResumeAfter(time.Until(showPayout(t, s).NextRun))
 		}
-		if seen, got := service.Seen(), pendingPayouts(t, s).Oldest().Error; seen.Runs != 3 || seen.Searches != 1 || !strings.Contains(got, "search is down") {
+		if seen, got := service.Seen(), pendingPayouts(t, s).Oldest.Error; seen.Runs != 3 || seen.Searches != 1 || !strings.Contains(got, "search is down") {
 			t.Errorf("got %+v and %q, want a third run without a search, and the second one's error", seen, got)
 		}
 	})
@@ -203,7 +205,7 @@ func TestAskingNowIncludesACallThatIsRunning(t *testing.T) {
 		service.ResumeAfter(time.Hour)
 		service.Set(payouts.Bank{SearchIsDown: true, DuringSearch: func() {
 			service.Set(payouts.Bank{})
-			if n, err := s.RunPendingCalls(t.Context(), pendingPayouts(t, s), onCall); n != 1 || err != nil {
+			if n, err := s.RunPendingCalls(t.Context(), allPayouts, onCall); n != 1 || err != nil {
 				t.Errorf("got %d and %v, want the running call", n, err)
 			}
 		}})
@@ -221,7 +223,8 @@ func TestAskingNowKeepsAFindingThatFollowedTheList(t *testing.T) {
 		service := payouts.Start(t, d, time.Second, payouts.Bank{IsDown: true, SearchIsDown: true}, shortWindow)
 		service.Pay(1)
 		service.ResumeAfter(time.Hour)
-		listed := pendingPayouts(t, s)
+		listed := allPayouts
+		listed.Until = pendingPayouts(t, s).Newest
 		testenv.Must(t, s.Resolve(t.Context(), showPayout(t, s), admin.FoundNotRun(), onCall))
 		if n, err := s.RunPendingCalls(t.Context(), listed, onCall); n != 0 || err != nil {
 			t.Errorf("got %d and %v, want the call to be left alone", n, err)
@@ -261,8 +264,8 @@ func holdBack(t *testing.T, backup payouts.Bank) (*payouts.Service, *admin.Store
 
 	r := showPayout(t, s)
 	for _, want := range []string{`"pay"`, `"pay backup"`, "idem.Independent"} {
-		if r.HeldBack == nil || !strings.Contains(r.ExplainStatus(), want) {
-			t.Fatalf("got %q and the error %+v, want %s", r.ExplainStatus(), r.LastError, want)
+		if r.HeldBack == nil || !strings.Contains(r.Advise().Meaning, want) {
+			t.Fatalf("got %q and the error %+v, want %s", r.Advise().Meaning, r.LastError, want)
 		}
 	}
 	return service, s

@@ -112,7 +112,16 @@ func TestStepsOutcomeIsReplacedOnlyWhileNoCallCanRun(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		s := newSaga(t).resumable(reserve, pay).settle()
-		testenv.WantMessage(t, replace(s, s.store), "while the call's outcome is unknown")
+		testenv.Must(t, replace(s, &staged{fullStore: s.store, before: func(_ context.Context, params any) error {
+			if p, ok := params.(driver.ClaimParams); ok && p.Key != s.key && s.record().Status != admin.Unknown {
+				t.Errorf("the step is free while its call is %s", s.record().Status)
+			}
+			return nil
+		}}))
+	})
+
+	synctest.Test(t, func(t *testing.T) {
+		s := newSaga(t).resumable(reserve, pay).settle()
 		before := s.giveUp().record()
 		testenv.Must(t, replace(s, s.store))
 		if got := s.record().Fence; got != before.Fence {

@@ -139,10 +139,8 @@ func TestRunningAllCallsLeavesOneThatCrashedTwice(t *testing.T) {
 		crashDuring(t, store, clientsRetry)
 		wantRunNow(t, store, listedEarlier, false)
 
-		operator := newOperator(store)
-		calls, _, err := operator.PendingCalls(t.Context(), "payments", "charge")
-		testenv.Must(t, err)
-		testenv.Must(t, testenv.ErrorOf(operator.RunPendingCalls(t.Context(), calls, providerIsBack)))
+		calls := admin.Selection{Operation: "payments", Function: "charge"}
+		testenv.Must(t, testenv.ErrorOf(newOperator(store).RunPendingCalls(t.Context(), calls, providerIsBack)))
 		cards.set(accept)
 		p.resumeAfter(time.Second)
 
