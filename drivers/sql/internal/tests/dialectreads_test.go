@@ -132,7 +132,6 @@ func (d *dialectTable) checkLists() {
 	d.t.Helper()
 	three := argumentValues{param.Limit: int64(3)}
 	d.wantFound("List", stmt.List, "4", three, "b/5", "b/6", "c/1")
-	d.wantFound("ListOpen", stmt.ListOpen, "2", three, "b/3", "b/4", "c/1")
 	d.checkFilteredLists()
 }
 
@@ -146,6 +145,7 @@ func (d *dialectTable) checkFilteredLists() {
 	}
 	const completed, released = driver.StateCompleted, driver.StateReleased
 
+	d.wantFound("ListOpen", stmt.ListOpen, "2", filter(3, completed, ""), "b/3", "b/4", "c/1")
 	d.wantFound("ScanUncompleted", stmt.ScanUncompleted, "2", filter(2, completed, ""), "b/3", "b/4")
 	d.wantFound("ScanUncompleted without released records", stmt.ScanUncompleted, "2", filter(9, released, ""), "b/4", "c/1")
 	d.wantFound("ListUncompleted", stmt.ListUncompleted, "4", filter(3, completed, ""), "c/1")
@@ -159,6 +159,8 @@ func (d *dialectTable) checkFilteredLists() {
 	}
 	if d.dialect.Templates[stmt.WindowEnd] == "" {
 		d.wantFound("ListUncompleted up to a completed record", stmt.ListUncompleted, "3", filter(3, completed, ""), "b/4", "b/6")
+		d.wantFound("ListOpen without released records", stmt.ListOpen, "2", filter(3, released, ""), "b/4", "c/1")
+		d.wantFound("ListOpen up to a released record", stmt.ListOpen, "2", filter(1, released, ""), "b/3")
 		d.wantFound("ListByID up to another ID", stmt.ListByID, "1", filter(9, completed, "5"), "b/5", "erase/1")
 	}
 }
