@@ -1,7 +1,7 @@
-// Command summary reads the events of `go test -json`. It prints how to run the tests that were
-// skipped, how many checks a stall has left inconclusive, and then how many tests passed, failed
-// and were skipped. With -complete, it fails if a test was skipped for lack of a server or a
-// program.
+// Command summary reads the events of `go test -json`. It prints the most expensive packages, how to
+// run the tests that were skipped, how many checks a stall has left inconclusive, and then how many
+// tests passed, failed and were skipped. With -complete, it fails if a test was skipped for lack of
+// a server or a program.
 package main
 
 import (
@@ -37,6 +37,7 @@ type summary struct {
 	inconclusive            int // how many log lines begin with stallPrefix
 
 	reasons map[string]int // how many tests were skipped for each reason
+	costs   costs
 }
 
 // stallPrefix begins the line that a test logs if a stall of the machine or of a server has left a
@@ -50,7 +51,7 @@ var reason = regexp.MustCompile(`^ +\w+\.go:\d+: (.*)`)
 // not compile, counts as one failure.
 func read(from io.Reader) (summary, error) {
 	type test struct{ Package, Test string }
-	s := summary{reasons: map[string]int{}}
+	s := summary{reasons: map[string]int{}, costs: costs{}}
 	said := map[test]string{}
 	hasFailure := map[string]bool{}
 
@@ -58,6 +59,7 @@ func read(from io.Reader) (summary, error) {
 		var e struct {
 			test
 			Action, Output string
+			Elapsed        float64
 		}
 		if err := events.Decode(&e); err != nil { //nolint:musttag // the fields have the names that go test uses
 			return summary{}, err
@@ -67,6 +69,10 @@ func read(from io.Reader) (summary, error) {
 			if strings.HasPrefix(m[1], stallPrefix) {
 				s.inconclusive++
 			}
+		}
+		s.costs.noteOutput(e.Package, e.Output)
+		if e.Test == "" && (e.Action == "pass" || e.Action == "fail") {
+			s.costs.noteEnd(e.Package, e.Elapsed)
 		}
 
 		switch isTest := e.Test != ""; {
@@ -97,6 +103,7 @@ func (s summary) lacksServers() bool {
 // describe returns the summary. Its last line has the counts, in a form that other programs read.
 func (s summary) describe(expectedServers []string, everyReason bool) string {
 	var text strings.Builder
+	text.WriteString(s.costs.describe())
 	groups := groupSkips(s.reasons, expectedServers)
 	switch {
 	case everyReason && s.skipped > 0:
