@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/golangci/misspell v0.8.0
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v1.999.0
 	github.com/yuin/goldmark/v2 v2.2.1
 	golang.org/x/mod v0.44.0
 	golang.org/x/tools v0.54.0

@@ -3,8 +3,8 @@ module github.com/idem-go/idem/examples/metrics
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
-	github.com/idem-go/idem/idemotel v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v1.999.0
+	github.com/idem-go/idem/idemotel v1.999.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.74.0
 	github.com/prometheus/prometheus v0.316.0

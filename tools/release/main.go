@@ -4,7 +4,7 @@
 // go.mod files require.
 //
 //	release check    fails if a module requires too old a commit of another
-//	release pin      commits that all modules require each other at HEAD
+//	release pin      commits that the released modules require each other at HEAD
 //	release v1.2.3   commits requirements of that version, and tags the commit for each module
 package main
 

@@ -67,9 +67,13 @@ type requirement struct {
 	version string
 }
 
+// requirements returns those of the released modules. The others replace each module with its folder, and require a
+// version above any release, so that nothing makes `go mod tidy` raise it.
 func (r *repository) requirements() (all []requirement) {
 	for _, by := range r.modules {
-		all = append(all, r.requirementsOf(by)...)
+		if by.released() {
+			all = append(all, r.requirementsOf(by)...)
+		}
 	}
 	return all
 }

@@ -19,7 +19,7 @@ import (
 func (r *repository) check(ctx context.Context) error {
 	var problems []error
 	for _, q := range r.requirements() {
-		if q.by.released() && r.outdated(ctx, q) {
+		if r.outdated(ctx, q) {
 			problems = append(problems, fmt.Errorf("%s requires %s %s, which is too old or not on this branch: commit, then run `make pin`",
 				q.by.dir, q.of.file.Module.Mod.Path, q.version))
 		}
@@ -91,7 +91,7 @@ func (r *repository) sources(m *goModule) []string {
 	return specs
 }
 
-// pin commits that all modules require each other at HEAD, unless no requirement is outdated.
+// pin commits that the released modules require each other at HEAD, unless no requirement is outdated.
 //
 // A second commit follows only if a go.mod at HEAD names a version that does not exist, as that of
 // a new module does. Other modules cannot require such a file.

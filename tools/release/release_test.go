@@ -65,6 +65,17 @@ func TestPinIsOneCommitUnlessARequiredVersionDoesNotExist(t *testing.T) {
 	}
 }
 
+func TestPinAndReleaseLeaveUnreleasedModulesAlone(t *testing.T) {
+	t.Parallel()
+	dir, _ := clone(t)
+	before := shell(t, dir, nil, "echo >>idem.go && git commit --quiet --all --message change && git rev-parse HEAD")
+	testenv.Must(t, run(t.Context(), dir, "pin", io.Discard))
+	testenv.Must(t, run(t.Context(), dir, "v1.99.0", io.Discard))
+	if got := shell(t, dir, nil, "git diff --name-only "+before+" -- "+strings.Join(notReleased, " ")); got != "" {
+		t.Errorf("got changes in %q, want none", got)
+	}
+}
+
 func TestTagThatStartsTheWorkflowIsPushedAlone(t *testing.T) {
 	t.Parallel()
 	dir, _ := clone(t)
