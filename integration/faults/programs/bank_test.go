@@ -32,9 +32,11 @@ func TestPayoutPrograms(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, append([]testenv.Name{kvInMemory, testenv.Mongo}, allstores.Usual...), func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		awaitTurn(t)
+		if name != stores.InMemory {
+			awaitTurn(t)
+		}
 		seed := cmp.Or(*seedFlag, 1)
-		count := paymentCount(name)
+		count := paymentCount()
 		if *countFlag == 0 {
 			count = max(count, 2*8*int(payoutKinds)) // eight tenants of each kind, for each of two seeds
 		}

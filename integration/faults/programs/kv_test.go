@@ -47,12 +47,12 @@ func etcdBackend(t testing.TB) idemkv.Backend {
 
 func openBolt(t testing.TB) *store {
 	t.Helper()
-	return openKV(t, boltBackend(t), 100)
+	return openKV(t, boltBackend(t))
 }
 
 func openEtcd(t testing.TB) *store {
 	t.Helper()
-	return openKV(t, etcdBackend(t), 30)
+	return openKV(t, etcdBackend(t))
 }
 
 func openFailingEtcd(t testing.TB) *store {
@@ -61,15 +61,15 @@ func openFailingEtcd(t testing.TB) *store {
 	cluster := etcdtest.Start(t, 3)
 	backend := etcddriver.New(cluster.ClientOfAll(), "idem/")
 	cluster.KeepKillingLeaders()
-	return openKV(t, backend, 0)
+	return openKV(t, backend)
 }
 
 // openKV returns a store whose second process has a clock that is ahead by the whole skew.
-func openKV(t testing.TB, b idemkv.Backend, usualCount int) *store {
+func openKV(t testing.TB, b idemkv.Backend) *store {
 	t.Helper()
 	d := newKV(t, b, time.Now)
 	ahead := newKV(t, b, func() time.Time { return time.Now().Add(skew) })
-	return &store{drivers: [2]driver.Driver{d, d}, ahead: ahead, usualCount: usualCount}
+	return &store{drivers: [2]driver.Driver{d, d}, ahead: ahead}
 }
 
 func newJumpingKV(t testing.TB, b idemkv.Backend) jumpFunc {

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -27,7 +28,7 @@ import (
 )
 
 var (
-	countFlag = flag.Int("programs", 0, "how many programs to run on each store; 0: up to a few hundred")
+	countFlag = flag.Int("programs", 0, "how many programs to run on each store; 0: a few hundred on a simulated clock")
 	seedFlag  = flag.Uint64("seed", 0, "the seed of the first program; 0: random in `make test-all`, otherwise 1")
 )
 
@@ -71,6 +72,15 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
+func TestProgramsOnASimulatedClock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := openMemory(t)
+		s.name = "memory"
+		s.check(t)
+	})
+}
+
 //nolint:paralleltest,tparallel // the programs on one deployment keep two cores busy
 func TestProgramsOnMongo(t *testing.T) {
 	t.Parallel()
@@ -92,9 +102,13 @@ func checkStore(t *testing.T, name string, open func(testing.TB) *store) {
 // stalled most of the time.
 var turns = make(chan struct{}, 3)
 
-// awaitTurn waits for a turn, which lasts until the test ends.
+// awaitTurn waits for a turn to run programs in real time, which lasts until the test ends. Such programs run again
+// after a stall, so it skips the test unless `make test-all` or the -programs flag asks for them.
 func awaitTurn(t *testing.T) {
 	t.Helper()
+	if *countFlag == 0 {
+		testenv.SkipUnlessAll(t, "programs in real time run again after a stall")
+	}
 	turns <- struct{}{}
 	t.Cleanup(func() { <-turns })
 }
@@ -105,7 +119,7 @@ func (s *store) check(t *testing.T) {
 	t.Helper()
 	count, seed := *countFlag, *seedFlag
 	if count == 0 {
-		count = testenv.Size(cmp.Or(s.usualCount, 200), 2_000)
+		count = testenv.Size(200, 2_000)
 	}
 	if seed == 0 {
 		seed = 1

@@ -55,9 +55,11 @@ func TestRecoveryPrograms(t *testing.T) {
 	t.Parallel()
 	allstores.Each(t, slices.Concat(allstores.All, mongotest.Servers, slices.Collect(maps.Keys(backends))), func(t *testing.T, name testenv.Name) {
 		t.Helper()
-		awaitTurn(t)
+		if name != stores.InMemory {
+			awaitTurn(t)
+		}
 		seed := cmp.Or(*seedFlag, 1)
-		count := paymentCount(name)
+		count := paymentCount()
 		size := min(cohortSize, (count+1)/2) // two seeds at least
 		for left := count; left > 0 && !t.Failed(); left -= size {
 			play := func(t *testing.T) {
@@ -74,15 +76,8 @@ func TestRecoveryPrograms(t *testing.T) {
 	})
 }
 
-// paymentCount returns how many random payments or payouts to run on a store. The memory store gets
-// more, because it tests the same engine for a fraction of the cost.
-func paymentCount(name testenv.Name) int {
-	usual := 120
-	if name == stores.InMemory {
-		usual = 240
-	}
-	return cmp.Or(*countFlag, testenv.Size(usual, 2_000))
-}
+// paymentCount returns how many random payments or payouts to run on a store.
+func paymentCount() int { return cmp.Or(*countFlag, testenv.Size(240, 2_000)) }
 
 func TestRecoveryLosesNoPaymentWhenRepliesAreLate(t *testing.T) {
 	t.Parallel()

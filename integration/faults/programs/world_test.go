@@ -34,8 +34,7 @@ type store struct {
 
 	repeatedPrograms atomic.Int64 // how many programs have broken a rule during a stall, and were run again
 
-	ahead      driver.Driver // if it is set, the second process uses it: the same records, with a clock that is ahead
-	usualCount int           // of the programs outside of `make test-all`; 0: the default
+	ahead driver.Driver // if it is set, the second process uses it: the same records, with a clock that is ahead
 }
 
 // driverOf returns the driver with which a process uses a table.

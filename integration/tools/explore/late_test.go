@@ -33,15 +33,15 @@ var (
 
 // lateStores are the stores that idemtest's own tests don't cover.
 var lateStores = []struct {
-	name    string
-	open    func(*testing.T) driver.Driver
-	lacksTx bool
-	isSlow  bool // only `make test-all` tries more than the first program
+	name     string
+	open     func(*testing.T) driver.Driver
+	lacksTx  bool
+	mayStall bool // a busy server can change an ending
 }{
 	{name: "kv", open: openKV, lacksTx: true},
-	{name: "pgx", open: openPgxStore},
-	{name: "MongoDB", open: openMongo},
-	{name: "DynamoDB", open: openDynamoDB, isSlow: true},
+	{name: "pgx", open: openPgxStore, mayStall: true},
+	{name: "MongoDB", open: openMongo, mayStall: true},
+	{name: "DynamoDB", open: openDynamoDB, mayStall: true},
 }
 
 func openKV(t *testing.T) driver.Driver {
@@ -154,12 +154,15 @@ func TestLateRetryEndsAsOnTheDefaultStore(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessMore(t, "it tries each late retry on each store")
 	for _, s := range lateStores {
-		for i, program := range latePrograms {
-			if program.needsTx && s.lacksTx || s.isSlow && i > 0 && !testenv.All() {
+		for _, program := range latePrograms {
+			if program.needsTx && s.lacksTx {
 				continue
 			}
 			t.Run(program.name+" on "+s.name, func(t *testing.T) {
 				t.Parallel()
+				if s.mayStall {
+					testenv.SkipUnlessAll(t, "it runs again after a stall")
+				}
 				program.checkEndings(t, s.open(t))
 			})
 		}

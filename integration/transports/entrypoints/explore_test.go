@@ -57,6 +57,7 @@ func TestRightProgramPassesBehindEveryDoor(t *testing.T) {
 
 func TestMistakeIsFoundBehindEveryDoor(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessAll(t, "it runs again after a stall")
 	for row, name := range programsByGuarantee() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -255,6 +255,7 @@ func TestWriteThatWaitsForAStandbyIsNotCancelled(t *testing.T) {
 
 func TestStoreLeavesConnectionsThatOnlyRead(t *testing.T) {
 	t.Parallel()
+	testenv.SkipUnlessAll(t, "it runs again after a stall")
 
 	// The store spends at most this long on closing idle connections, so on a stalled machine it
 	// may leave some open.

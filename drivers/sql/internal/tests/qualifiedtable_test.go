@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
@@ -37,10 +37,10 @@ func TestKeyIsBlockedInTheDefaultTableIfThePathHasNoTable(t *testing.T) {
 func TestSweepsOfTheQualifiedTableHaveTheirOwnState(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres"]
-	trySweeps(t, func(trial *sweepTrial) {
+	synctest.Test(t, func(t *testing.T) {
 		b := s.open(t)
 		b = s.openTable(t, b.path, b.table, idemsql.WithSweep(1), idemsql.WithPassiveHooks())
-		trial.claimNew(b.Store, 1)
+		claimNew(t, b.Store, 1)
 		b.expired(s, 1)
 
 		tx := b.db.MustBegin()
@@ -48,16 +48,11 @@ func TestSweepsOfTheQualifiedTableHaveTheirOwnState(t *testing.T) {
 		_, err := b.transact(b.Join(t.Context(), tx), claimOf("x"), useTx)
 		testenv.Must(t, errors.Join(err, tx.Commit()))
 
-		poll, sweepEnded := time.Tick(5*time.Millisecond), time.After(3*time.Second)
-		for left := 1; left > 0; {
-			select {
-			case <-poll:
-				testenv.Must(t, b.db.Get(&left, "SELECT count(*) FROM "+b.table+" WHERE scope = 'purged'"))
-			case <-sweepEnded:
-				trial.stalled = true // the sweep runs in the background, so a stall can't be ruled out
-				trial.failf("the joined call's sweep didn't delete the expired record")
-				return
-			}
+		synctest.Wait() // the sweep runs in the background
+		var left int
+		testenv.Must(t, b.db.Get(&left, "SELECT count(*) FROM "+b.table+" WHERE scope = 'purged'"))
+		if left > 0 {
+			t.Error("the joined call's sweep didn't delete the expired record")
 		}
 	})
 }

@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -38,41 +38,13 @@ func (b *testStore) dueRows() (n int) {
 	return n
 }
 
-// sweepTrial is one run of a test that counts what sweeps delete.
-type sweepTrial struct {
-	t        *testing.T
-	failures []string
-	stalled  bool // a claim has taken so long that sweeps may have paused
-}
-
-// trySweeps runs a test. If it fails after the machine has stalled, it runs it again, up to ten
-// times.
-func trySweeps(t *testing.T, test func(*sweepTrial)) {
+// claimNew claims n new keys. To count what their sweeps delete, call it on a simulated clock, because sweeps pause
+// after one that's slow.
+func claimNew(t *testing.T, store *idemsql.Store, n int) {
 	t.Helper()
-	for try := 1; ; try++ {
-		trial := &sweepTrial{t: t}
-		test(trial)
-		if trial.failures == nil || !trial.stalled || try == 10 {
-			for _, failure := range trial.failures {
-				t.Errorf("in run %d: %s", try, failure)
-			}
-			return
-		}
-	}
-}
-
-func (r *sweepTrial) failf(format string, args ...any) {
-	r.failures = append(r.failures, fmt.Sprintf(format, args...))
-}
-
-// claimNew claims n new keys.
-func (r *sweepTrial) claimNew(store *idemsql.Store, n int) {
-	r.t.Helper()
 	for range n {
-		began := time.Now()
-		_, err := store.Claim(r.t.Context(), claimOf(newID()))
-		testenv.Must(r.t, err)
-		r.stalled = r.stalled || time.Since(began) >= time.Second
+		_, err := store.Claim(t.Context(), claimOf(newID()))
+		testenv.Must(t, err)
 	}
 }
 
@@ -82,18 +54,18 @@ func TestSweepsBeginWhereTheLastOneEndedAndStillFindEarlierRows(t *testing.T) {
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
 		for kind := range sweptKinds {
-			trySweeps(t, func(trial *sweepTrial) {
+			synctest.Test(t, func(t *testing.T) {
 				b := s.open(t, idemsql.WithSweep(1))
-				trial.claimNew(b.Store, 1)
+				claimNew(t, b.Store, 1)
 				b.due(s, kind, 10)
 
-				trial.claimNew(b.Store, 1)
+				claimNew(t, b.Store, 1)
 				if n := b.dueRows(); n != 10 {
-					trial.failf("%s: the second sweep has left %d rows that were due before the first, want all 10", kind, n)
+					t.Errorf("%s: the second sweep has left %d rows that were due before the first, want all 10", kind, n)
 				}
-				trial.claimNew(b.Store, sweepsToLookBack+5)
+				claimNew(t, b.Store, sweepsToLookBack+5)
 				if n := b.dueRows(); n != 0 {
-					trial.failf("%s: %d rows are left, want none", kind, n)
+					t.Errorf("%s: %d rows are left, want none", kind, n)
 				}
 			})
 		}
@@ -104,21 +76,21 @@ func TestLockedRecordIsDeletedByALaterSweep(t *testing.T) {
 	t.Parallel()
 	onServers(t, func(t *testing.T, s server) {
 		t.Helper()
-		trySweeps(t, func(trial *sweepTrial) {
+		synctest.Test(t, func(t *testing.T) {
 			b := s.open(t, idemsql.WithSweep(1))
 			b.due(s, "records", 5)
 			tx := b.db.MustBegin()
 			defer func() { _ = tx.Rollback() }()
 			tx.MustExec("UPDATE " + b.table + " SET attempt = 2 WHERE scope = '0:,0:,' AND id = '1'")
 
-			trial.claimNew(b.Store, 5)
+			claimNew(t, b.Store, 5)
 			if n := b.dueRows(); n != 1 {
-				trial.failf("%d records are left, want the locked one", n)
+				t.Errorf("%d records are left, want the locked one", n)
 			}
 			testenv.Must(t, tx.Rollback())
-			trial.claimNew(b.Store, sweepsToLookBack)
+			claimNew(t, b.Store, sweepsToLookBack)
 			if n := b.dueRows(); n != 0 {
-				trial.failf("%d records are left after the lock, want none", n)
+				t.Errorf("%d records are left after the lock, want none", n)
 			}
 		})
 	})
@@ -132,7 +104,7 @@ func TestSweepsDoNotRereadDeletedRowsDuringABackup(t *testing.T) {
 		for name, backlog := range map[string]int{"nothing due": 0, "behind": 100} {
 			t.Run(kind+"/"+name, func(t *testing.T) {
 				t.Parallel()
-				trySweeps(t, func(trial *sweepTrial) {
+				synctest.Test(t, func(t *testing.T) {
 					b := s.open(t, idemsql.WithSweep(1))
 					b.db.SetMaxOpenConns(1) // its session counts all reads
 					b.due(s, kind, deleted+backlog)
@@ -144,14 +116,14 @@ func TestSweepsDoNotRereadDeletedRowsDuringABackup(t *testing.T) {
 					b.db.MustExec("DELETE FROM "+b.table+" WHERE purge_at <= $1", sweptKinds[kind]+deleted)
 					b.db.MustExec("SET enable_seqscan = off") // as in a large table
 
-					trial.claimNew(b.Store, 1)
+					claimNew(t, b.Store, 1)
 					before := b.purgeEntriesRead()
-					trial.claimNew(b.Store, sweeps)
+					claimNew(t, b.Store, sweeps)
 					if read := b.purgeEntriesRead() - before; read >= sweeps*deleted/4 {
-						trial.failf("%d sweeps have read %d entries of the index, want far fewer than the %d deleted ones each", sweeps, read, deleted)
+						t.Errorf("%d sweeps have read %d entries of the index, want far fewer than the %d deleted ones each", sweeps, read, deleted)
 					}
 					if got, want := b.dueRows(), max(backlog-2*(sweeps+1), 0); got != want {
-						trial.failf("%d rows are due, want %d", got, want)
+						t.Errorf("%d rows are due, want %d", got, want)
 					}
 				})
 			})
@@ -181,7 +153,7 @@ func (tenantHook) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndDat
 func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 	t.Parallel()
 	s := servers["postgres/pgx"]
-	trySweeps(t, func(trial *sweepTrial) {
+	synctest.Test(t, func(t *testing.T) {
 		b := s.open(t)
 		config, err := pgx.ParseConfig(b.path)
 		testenv.Must(t, err)
@@ -191,11 +163,11 @@ func TestEachSweepFindsAllExpiredRecordsIfAHookMayChooseTheTable(t *testing.T) {
 		store, err := idemsql.New(t.Context(), db, idemsql.WithTable(b.table), idemsql.WithSweep(1))
 		testenv.Must(t, err)
 
-		trial.claimNew(store, 1)
+		claimNew(t, store, 1)
 		b.due(s, "records", 2)
-		trial.claimNew(store, 1)
+		claimNew(t, store, 1)
 		if n := b.dueRows(); n != 0 {
-			trial.failf("%d records are left, want none", n)
+			t.Errorf("%d records are left, want none", n)
 		}
 	})
 }
