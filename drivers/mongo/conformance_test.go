@@ -72,11 +72,16 @@ func harness(t *testing.T, server testenv.Name) conformance.Harness {
 		return open(tb, connect(tb, at(tb, server)), d.(*idemmongo.Store).Records().Name(), handle{ahead: handleOf(d).ahead})
 	}
 
+	var report string
+	if testenv.All() {
+		report = "../../conformance/REPORT.md"
+	}
 	return conformance.Harness{
 		Name:   "MongoDB",
-		Report: "../../conformance/REPORT.md",
+		Report: report,
 		Open: func(tb testing.TB) driver.Driver {
 			tb.Helper()
+			testenv.SkipUnlessSampledCase(t, tb)
 			collection := testenv.UniqueName()
 			tb.Cleanup(func() { _ = db.Collection(collection).Drop(context.Background()) })
 			opts := at(tb, server)

@@ -28,7 +28,7 @@ func TestConformance(t *testing.T) {
 // The package recommends this setting, but a program's existing client often lacks it.
 func TestConformanceWithoutContextTimeouts(t *testing.T) {
 	t.Parallel()
-	testenv.SkipUnlessMore(t, "the suite on a second client")
+	testenv.SkipUnlessAll(t, "it repeats TestConformance")
 	options := standalone(t)
 	options.ContextTimeoutEnabled = false
 	conform(t, options)

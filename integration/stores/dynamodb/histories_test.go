@@ -79,5 +79,5 @@ func checkHistories(t *testing.T, proxy *dynamo.Proxy) {
 	histories.Check(t, conformance.Harness{
 		Open: func(testing.TB) driver.Driver { return open() },
 		Peer: func(testing.TB, driver.Driver) driver.Driver { return open() },
-	}, histories.Options{Histories: testenv.Size(40, 500), Parallel: 2})
+	}, histories.Options{Histories: testenv.Size(15, 500), Parallel: 2})
 }

@@ -24,6 +24,6 @@ func TestHistoriesKeepTheRulesOfDrivers(t *testing.T) {
 		histories.Check(t, conformance.Harness{
 			Open: func(testing.TB) driver.Driver { return open() },
 			Peer: func(testing.TB, driver.Driver) driver.Driver { return open() },
-		}, histories.Options{Histories: testenv.Size(100, 1_000)})
+		}, histories.Options{Histories: testenv.Size(30, 1_000)})
 	})
 }

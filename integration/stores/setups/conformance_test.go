@@ -45,6 +45,7 @@ func TestConformanceWithOtelpgx(t *testing.T) { //nolint:paralleltest // the sui
 }
 
 func TestConformanceWithOtelsqlOnPostgres(t *testing.T) { //nolint:paralleltest // see TestConformanceWithOtelpgx
+	testenv.SkipUnlessAll(t, "it repeats the driver's own suite through a tracer")
 	d := production.Postgres(t)
 	conformSQL(t, d, withOtelsql(d))
 }

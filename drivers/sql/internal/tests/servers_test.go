@@ -62,12 +62,22 @@ var servers = map[string]server{
 	"mariadb/found rows": {backend: testenv.MariaDB, driver: "mysql", params: "&clientFoundRows=true"},
 }
 
+// sampleMariaDB leaves most tests on MariaDB to `make test-all`, because MySQL runs nearly the same statements. A test of
+// what differs names the server itself.
+func (s server) sampleMariaDB(t *testing.T) {
+	t.Helper()
+	if s.backend == testenv.MariaDB {
+		testenv.SkipUnlessInThird(t)
+	}
+}
+
 // onServers runs a test on each server, with the default options.
 func onServers(t *testing.T, f func(t *testing.T, s server)) {
 	t.Helper()
 	for _, name := range []string{"postgres", "mysql", "mariadb"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			servers[name].sampleMariaDB(t)
 			f(t, servers[name])
 		})
 	}
@@ -86,6 +96,7 @@ func everywhere(t *testing.T, f func(*testing.T, *testStore)) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			s.sampleMariaDB(t)
 			f(t, s.open(t))
 		})
 	}
