@@ -77,7 +77,8 @@ func writesSurviveReopening(s *backendUnderTest) error {
 		return fmt.Errorf("after Reopen, %w", err)
 	}
 	if slices.ContainsFunc(replaced, func(old versionedValue) bool { return old.revision == current.revision }) {
-		return fmt.Errorf("after Reopen, a new value of %q got the revision %.40q, which an earlier one had; store the counter too", replacedKey, current.revision)
+		return fmt.Errorf("after Reopen, a new value of %q got the revision %.40q, which an earlier one had; store the counter too",
+			replacedKey, current.revision)
 	}
 	return nil
 }
