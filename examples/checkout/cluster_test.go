@@ -14,6 +14,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 )
@@ -31,7 +32,7 @@ type cluster struct {
 	dice    *dice
 	file    string
 	db      *sqlx.DB
-	stripe  *mockStripe
+	stripe  *stripemock.Stripe
 	mailbox *mailbox
 
 	mu        sync.Mutex
@@ -46,14 +47,14 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	t.Helper()
 	c := &cluster{
 		t: t, dice: newDice(seed), file: filepath.Join(t.TempDir(), "shop.db"),
-		stripe: newMockStripe(), mailbox: &mailbox{}, counts: map[string]int{},
+		stripe: stripemock.New(), mailbox: &mailbox{}, counts: map[string]int{},
 	}
 	c.db = sqlx.NewDb(bubbledb.Open(t, c.file), "sqlite")
 	for _, statement := range migrations {
 		c.db.MustExec(statement)
 	}
-	c.stripe.refundKind = func() string {
-		return pick(c.dice, "", "", "", "", slowRefund, refundedThen500, refundedThen500, notRefundedThen500)
+	c.stripe.RefundKind = func() string {
+		return pick(c.dice, "", "", "", "", stripemock.SlowRefund, stripemock.RefundedThen500, stripemock.RefundedThen500, stripemock.NotRefundedThen500)
 	}
 	for i := range c.processes {
 		c.processes[i] = c.startProcess()
@@ -143,7 +144,7 @@ func (c *cluster) startProcess() *process {
 		_ = db.Close()
 		cancel()
 	}}
-	p.service, err = newService(db, p, newMockClient(p, 1), dummyWebhookSecret, p.email)
+	p.service, err = newService(db, p, stripemock.NewClient(p, 1), stripemock.WebhookSecret, p.email)
 	testenv.Must(c.t, err)
 	go p.runJobs(ctx)
 	return p
@@ -176,7 +177,7 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, errCrashed
 	}
 	if c.strikes(10) {
-		return nil, errConnectionBroke
+		return nil, stripemock.ErrConnectionBroke
 	}
 	if strings.HasSuffix(r.URL.Path, "/search") {
 		c.count("search")
@@ -189,14 +190,14 @@ func (p *process) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	if c.strikes(4) {
 		c.count("lost reply")
-		return nil, errConnectionBroke
+		return nil, stripemock.ErrConnectionBroke
 	}
 	return response, err
 }
 
 func (p *process) email(ctx context.Context, key string, order Order) error {
 	if !p.survives() || p.cluster.strikes(4) {
-		return errConnectionBroke
+		return stripemock.ErrConnectionBroke
 	}
 	defer p.survives()
 	return p.cluster.mailbox.send(ctx, key, order)

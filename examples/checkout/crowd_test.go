@@ -13,6 +13,7 @@ import (
 	"github.com/jmoiron/sqlx"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 	"github.com/idem-go/idem/internal/testenv/suites/crowd"
@@ -25,27 +26,27 @@ func TestRacingClicksAndEditsChargeOnceForTheTotalThatWasShown(t *testing.T) {
 	for _, name := range databases {
 		t.Run(string(name), func(t *testing.T) {
 			t.Parallel()
-			db, mock := openDatabase(t, name), newMockStripe()
+			db, mock := openDatabase(t, name), stripemock.New()
 			replicas := []*shop{openService(t, db, mock, &mailbox{}).shop, openService(t, db, mock, &mailbox{}).shop}
 			for i := range 5 {
 				id := fmt.Sprint("order-", i)
 				db.MustExec(db.Rebind("INSERT INTO orders (id, cents) VALUES (?, 900)"), id)
-				race(t, replicas, id, emptyCard, emptyCard)
-				race(t, replicas, id, emptyCard, goodCard)
-				race(t, replicas, id, goodCard, goodCard)
+				race(t, replicas, id, stripemock.EmptyCard, stripemock.EmptyCard)
+				race(t, replicas, id, stripemock.EmptyCard, stripemock.GoodCard)
+				race(t, replicas, id, stripemock.GoodCard, stripemock.GoodCard)
 
 				// If an edit won the last race, the customer confirms its total.
 				page, err := replicas[0].finish(t.Context(), id)
 				testenv.Must(t, err)
-				order, err := replicas[0].pay(t.Context(), id, page.Version, cardFor(goodCard, page, 0))
+				order, err := replicas[0].pay(t.Context(), id, page.Version, cardFor(stripemock.GoodCard, page, 0))
 				testenv.Must(t, err)
 
-				charges := mock.payments(func(intent *mockIntent) bool { return isCharge(intent) && strings.Contains(intent.Card, id) })
+				charges := paymentsAt(mock, func(intent *stripemock.Intent) bool { return isCharge(intent) && strings.Contains(intent.Method, id) })
 				if len(charges) != 1 || order.Status != "paid" || order.Charge != charges[0].ID || order.Cents != charges[0].Amount {
 					t.Fatalf("the order is %+v with the charges %+v, want it paid by one", order, charges)
 				}
-				if shown := fmt.Sprintf(" showing %d ", order.Cents); !strings.Contains(charges[0].Card, shown) {
-					t.Errorf("%d cents were charged to %q, want the total on that page", order.Cents, charges[0].Card)
+				if shown := fmt.Sprintf(" showing %d ", order.Cents); !strings.Contains(charges[0].Method, shown) {
+					t.Errorf("%d cents were charged to %q, want the total on that page", order.Cents, charges[0].Method)
 				}
 			}
 		})
@@ -57,18 +58,18 @@ func TestRacingWebhooksRefundsAndReceiptsTakeEffectOnce(t *testing.T) {
 	for _, name := range databases {
 		t.Run(string(name), func(t *testing.T) {
 			t.Parallel()
-			ctx, db, mock, emails := t.Context(), openDatabase(t, name), newMockStripe(), &mailbox{}
+			ctx, db, mock, emails := t.Context(), openDatabase(t, name), stripemock.New(), &mailbox{}
 			replicas := []*service{openService(t, db, mock, emails), openService(t, db, mock, emails)}
 			db.MustExec(db.Rebind("INSERT INTO orders (id, cents) VALUES (?, 900)"), orderID)
 
 			// Only the webhook can finish this payment.
-			if _, err := replicas[0].shop.pay(ctx, orderID, 1, chargedThen500); err == nil {
+			if _, err := replicas[0].shop.pay(ctx, orderID, 1, stripemock.ChargedThen500); err == nil {
 				t.Fatal("pay succeeded, want Stripe's 500")
 			}
-			event := mock.takeEvents()[0]
+			event := mock.TakeEvents()[0]
 			runTogether([]func(){
-				func() { event.deliver(ctx, replicas[0].webhookHandler) },
-				func() { event.deliver(ctx, replicas[1].webhookHandler) },
+				func() { event.Deliver(ctx, replicas[0].webhookHandler) },
+				func() { event.Deliver(ctx, replicas[1].webhookHandler) },
 			})
 			for _, s := range replicas {
 				testenv.Must(t, s.drain(ctx))
@@ -89,8 +90,8 @@ func TestRacingWebhooksRefundsAndReceiptsTakeEffectOnce(t *testing.T) {
 
 			form, err := replicas[0].refunds.form(ctx, orderID)
 			testenv.Must(t, err)
-			made := mock.refundsOf(form.order.Charge)
-			if len(made) != 2 || form.Number != 3 || form.Remaining != 900-made[0].Amount-made[1].Amount || mock.refusedExcessRefund() {
+			made := refundsOf(mock, form.order.Charge)
+			if len(made) != 2 || form.Number != 3 || form.Remaining != 900-made[0].Amount-made[1].Amount || refusedExcessRefund(mock) {
 				t.Errorf("the form is %+v and Stripe made %+v, want the same two refunds and no request for more", form, made)
 			}
 			if got := emails.received(orderID); len(got) != 1 {
@@ -100,11 +101,11 @@ func TestRacingWebhooksRefundsAndReceiptsTakeEffectOnce(t *testing.T) {
 	}
 }
 
-func openService(t *testing.T, db *sqlx.DB, mock *mockStripe, emails *mailbox) *service {
+func openService(t *testing.T, db *sqlx.DB, mock *stripemock.Stripe, emails *mailbox) *service {
 	t.Helper()
 	store, err := idemsql.Open(t.Context(), db)
 	testenv.Must(t, err)
-	s, err := newService(db, store, newMockClient(mock, 0), dummyWebhookSecret, emails.send)
+	s, err := newService(db, store, stripemock.NewClient(mock, 0), stripemock.WebhookSecret, emails.send)
 	testenv.Must(t, err)
 	return s
 }

@@ -1,22 +1,28 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
+	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestLookupSettlesAPaymentAfterTheWindow(t *testing.T) {
 	t.Parallel()
-	for card, wantCharged := range map[string]string{chargedThen500: chargedThen500, notChargedThen500: goodCard} {
+	for card, wantCharged := range map[string]string{stripemock.ChargedThen500: stripemock.ChargedThen500, stripemock.NotChargedThen500: stripemock.GoodCard} {
 		withStripe(t, func(f *stripeFixture) {
 			f.click(card)
 			f.runJobAfter(rerunWindow + time.Minute)
 			f.runJobAfter(lookupInterval)
 			f.wantNothingUnknown()
 
-			f.click(goodCard)
-			f.stripe.moveOn(notChargedThen500, "succeeded") // has no effect if the lookup canceled it
+			f.click(stripemock.GoodCard)
+			f.stripe.MoveOn(stripemock.NotChargedThen500, "succeeded") // has no effect if the lookup canceled it
 			f.want("paid", "900 on "+wantCharged)
 		})
 	}
@@ -25,19 +31,48 @@ func TestLookupSettlesAPaymentAfterTheWindow(t *testing.T) {
 func TestLookupDeclinesAPaymentThatNeverArrived(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.clickWithFault(goodCard, arrivesLate)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ArrivesLate)
 		f.runJobAfter(rerunWindow + time.Minute)
 		f.runJobAfter(lookupInterval)
 		f.want("declined")
 	})
 }
 
+func TestLookupDoesNotDeclineACardThatFollowsADebitWithoutTryingIt(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		payWith := func(ctx context.Context, method string) (string, error) {
+			send := func(ctx context.Context, key string) (string, error) { return f.charger.charge(ctx, key, method, 900) }
+			find := func(ctx context.Context, key string) (string, bool, error) { return f.charger.find(ctx, key, 900) }
+			return f.shop.step(ctx, providerRequest{Purpose: method}, send, find)
+		}
+		pay, err := idem.Wrap(f.shop.payments, "bill", idem.KeyOf(func(id string) string { return id }), func(ctx context.Context, _ string) (string, error) {
+			id, err := payWith(ctx, stripemock.Processing)
+			if errors.As(err, new(*DeclinedError)) {
+				return payWith(ctx, stripemock.GoodCard)
+			}
+			return id, err
+		}, idem.UntilDone(), idem.WithoutFingerprint())
+		testenv.Must(f.t, err)
+
+		_, _ = pay(f.t.Context(), orderID)
+		for range 6 {
+			f.runJobAfter(12 * time.Hour)
+		}
+		f.stripe.MoveOn(stripemock.Processing, "requires_payment_method")
+		f.runJobAfter(lookupInterval)
+		if id, err := f.shop.payments.ResultOf[string](f.t.Context(), "bill", orderID); id != "pi_2" {
+			f.t.Errorf("got %q and %v, want the card's payment", id, err)
+		}
+	})
+}
+
 func TestLookupWaitsForTheSearchToCatchUp(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.clickWithFault(goodCard, arrivesLate)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ArrivesLate)
 		time.Sleep(rerunWindow - time.Minute)
-		f.clickWithFault(goodCard, replyIsLost)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ReplyIsLost)
 		for range 20 {
 			f.runJobAfter(10 * time.Minute)
 		}
@@ -48,17 +83,17 @@ func TestLookupWaitsForTheSearchToCatchUp(t *testing.T) {
 func TestLookupLeavesAPaymentPendingUntilItCanTell(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.click(processingCard)
+		f.click(stripemock.Processing)
 		f.runJobAfter(rerunWindow + time.Minute)
 		f.runJobAfter(lookupInterval)
 		f.want("pending")
 
-		f.stripe.moveOn(processingCard, "succeeded")
-		f.stripe.refusal = invalidRequest(http.StatusTooManyRequests, "rate_limit")
+		f.stripe.MoveOn(stripemock.Processing, "succeeded")
+		f.stripe.Refusal = stripemock.InvalidRequest(http.StatusTooManyRequests, "rate_limit")
 		f.runJobAfter(lookupInterval)
 		f.want("pending", "900 on processing")
 
-		f.stripe.refusal = nil
+		f.stripe.Refusal = nil
 		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on processing")
 	})
@@ -67,27 +102,27 @@ func TestLookupLeavesAPaymentPendingUntilItCanTell(t *testing.T) {
 func TestLookupWaitsOutARateLimit(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.click(chargedThen500)
+		f.click(stripemock.ChargedThen500)
 		f.runJobAfter(rerunWindow + time.Minute)
-		f.stripe.refusal = invalidRequest(http.StatusTooManyRequests, "rate_limit")
-		time.AfterFunc(lookupInterval+5*time.Second, func() { f.stripe.update(func() { f.stripe.refusal = nil }) })
+		f.stripe.Refusal = stripemock.InvalidRequest(http.StatusTooManyRequests, "rate_limit")
+		time.AfterFunc(lookupInterval+5*time.Second, func() { f.stripe.Update(func() { f.stripe.Refusal = nil }) })
 		f.runJobAfter(lookupInterval)
-		f.want("paid", "900 on "+chargedThen500)
+		f.want("paid", "900 on "+stripemock.ChargedThen500)
 	})
 }
 
 func TestLookupLeavesAnotherAmountToAPerson(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.click(chargedThen500)
-		f.stripe.intents[0].Amount = 50
+		f.click(stripemock.ChargedThen500)
+		f.stripe.Intents[0].Amount = 50
 		f.runJobAfter(rerunWindow + time.Minute)
 		f.runJobAfter(lookupInterval)
-		f.want("pending", "50 on "+chargedThen500)
+		f.want("pending", "50 on "+stripemock.ChargedThen500)
 	})
 	withPaidOrder(t, func(f *stripeFixture) {
-		f.startRefund(refundedThen500, 400)
-		f.stripe.refunds[0].Amount = 100
+		f.startRefund(stripemock.RefundedThen500, 400)
+		f.stripe.Refunds[0].Amount = 100
 		f.runRefundJobAfter(rerunWindow + time.Minute)
 		f.runRefundJobAfter(lookupInterval)
 		f.wantRefunds([]string{"pending"}, 100)
@@ -100,17 +135,17 @@ func TestLookupSettlesARefundAfterTheWindow(t *testing.T) {
 		status  string
 		amounts []int64
 	}{
-		refundedThen500:    {"refunded", []int64{400, 400, 1, 2}},
-		notRefundedThen500: {"failed", []int64{400, 1, 2}},
-		slowRefund:         {"pending", []int64{400, 400, 1, 2}},
+		stripemock.RefundedThen500:    {"refunded", []int64{400, 400, 1, 2}},
+		stripemock.NotRefundedThen500: {"failed", []int64{400, 1, 2}},
+		stripemock.SlowRefund:         {"pending", []int64{400, 400, 1, 2}},
 	} {
 		withPaidOrder(t, func(f *stripeFixture) {
 			f.refund(1, 400, nil)
 			f.startRefund(kind, 400)
 			// Two refunds from the Dashboard push this one to the list's second page.
-			f.stripe.refunds = append(f.stripe.refunds,
-				&mockRefund{ID: "re_a", Amount: 1, Payment: "pi_1", Status: "succeeded"},
-				&mockRefund{ID: "re_b", Amount: 2, Payment: "pi_1", Status: "succeeded"})
+			f.stripe.Refunds = append(f.stripe.Refunds,
+				&stripemock.Refund{ID: "re_a", Amount: 1, Payment: "pi_1", Status: "succeeded"},
+				&stripemock.Refund{ID: "re_b", Amount: 2, Payment: "pi_1", Status: "succeeded"})
 
 			f.runRefundJobAfter(rerunWindow + time.Minute)
 			f.runRefundJobAfter(lookupInterval)

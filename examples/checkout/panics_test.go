@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -14,7 +15,7 @@ const clientBug = "a bug in the client"
 
 // panickingTransport makes Stripe's client panic after each request arrives, as it might on a reply
 // that it doesn't expect.
-type panickingTransport struct{ stripe *mockStripe }
+type panickingTransport struct{ stripe *stripemock.Stripe }
 
 func (p panickingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if response, err := p.stripe.RoundTrip(r); err == nil {
@@ -27,7 +28,7 @@ func (p panickingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (f *stripeFixture) panickingService() *service {
 	f.t.Helper()
 	email := func(context.Context, string, Order) error { panic(clientBug) }
-	s, err := newService(f.shop.db, f.store, newMockClient(panickingTransport{f.stripe}, 0), dummyWebhookSecret, email)
+	s, err := newService(f.shop.db, f.store, stripemock.NewClient(panickingTransport{f.stripe}, 0), stripemock.WebhookSecret, email)
 	testenv.Must(f.t, err)
 	return s
 }
@@ -47,7 +48,7 @@ func (f *stripeFixture) wantPanicReported(err error) {
 func TestResumeSurvivesAPanicAndChargesOnce(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.clickWithFault(goodCard, arrivesLate)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ArrivesLate)
 		f.resumeWithPanicsAfter(jobInterval)
 		f.want("pending", "900 on good")
 
@@ -59,22 +60,22 @@ func TestResumeSurvivesAPanicAndChargesOnce(t *testing.T) {
 func TestResumeSurvivesAPanicInTheLookup(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.click(chargedThen500)
+		f.click(stripemock.ChargedThen500)
 		f.resumeWithPanicsAfter(rerunWindow + time.Minute)
 		f.resumeWithPanicsAfter(lookupInterval)
-		f.want("pending", "900 on "+chargedThen500)
+		f.want("pending", "900 on "+stripemock.ChargedThen500)
 
 		f.runJobAfter(lookupInterval)
-		f.want("paid", "900 on "+chargedThen500)
+		f.want("paid", "900 on "+stripemock.ChargedThen500)
 	})
 }
 
 func TestResumeSurvivesAPanicAndRefundsOnce(t *testing.T) {
 	t.Parallel()
 	withPaidOrder(t, func(f *stripeFixture) {
-		f.stripe.fault = arrivesLate
+		f.stripe.Fault = stripemock.ArrivesLate
 		f.startRefund("", 400)
-		f.stripe.fault = noFault
+		f.stripe.Fault = stripemock.NoFault
 		f.resumeWithPanicsAfter(jobInterval)
 		f.wantRefunds([]string{"pending"}, 400)
 
@@ -98,13 +99,13 @@ func TestReceiptJobSurvivesAPanic(t *testing.T) {
 func TestWebhookJobSurvivesAPanic(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.click(challengedCard)
-		f.stripe.takeEvents()
-		f.stripe.moveOn(challengedCard, "canceled") // unlike a success, this makes the job ask Stripe
+		f.click(stripemock.ChallengedCard)
+		f.stripe.TakeEvents()
+		f.stripe.MoveOn(stripemock.ChallengedCard, "canceled") // unlike a success, this makes the job ask Stripe
 
 		healthy := f.service
 		f.service = f.panickingService()
-		f.deliver(f.stripe.takeEvents()...)
+		f.deliver(f.stripe.TakeEvents()...)
 		f.want("pending")
 
 		time.Sleep(time.Minute)

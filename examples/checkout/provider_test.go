@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 )
 
 var errTimeout = errors.New("the provider timed out")
@@ -39,7 +41,7 @@ func (p *fakeProvider) charge(_ context.Context, key, card string, cents int64) 
 	r, found := p.replies[key]
 	if !found || time.Since(r.time) >= 24*time.Hour {
 		r = reply{time: time.Now()}
-		if card == emptyCard {
+		if card == stripemock.EmptyCard {
 			r.err = &DeclinedError{Code: "insufficient_funds"}
 		} else {
 			p.charges = append(p.charges, fmt.Sprintf("%d cents on %s", cents, card))

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
 func TestReceiptIsSentOnceAfterTheJobFinishesThePayment(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		f.clickWithFault(goodCard, replyIsLost)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ReplyIsLost)
 		f.sendReceipts(0)
 		f.runJobAfter(time.Minute)
 		f.sendReceipts(1)

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 )
 
 // A shop without webhooks removes their job, which must not end the others.
@@ -19,7 +21,7 @@ func TestJobsKeepRunningWithoutTheInbox(t *testing.T) {
 		defer stop()
 
 		time.Sleep(time.Second)
-		f.clickWithFault(goodCard, replyIsLost)
+		f.clickWithFault(stripemock.GoodCard, stripemock.ReplyIsLost)
 		time.Sleep(jobInterval)
 		f.want("paid", "900 on good")
 	})
@@ -28,7 +30,7 @@ func TestJobsKeepRunningWithoutTheInbox(t *testing.T) {
 func TestPendingRefundIsNotSentAgainAndIsFetchedOnlyAboutHourly(t *testing.T) {
 	t.Parallel()
 	withPaidOrder(t, func(f *stripeFixture) {
-		f.startRefund(slowRefund, 400)
+		f.startRefund(stripemock.SlowRefund, 400)
 		provider := &countingRefunder{refundProvider: f.refunds.provider}
 		f.refunds.provider = provider
 

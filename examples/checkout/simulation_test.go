@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/idem-go/idem"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 )
 
@@ -49,7 +50,7 @@ type simulation struct {
 	start    time.Time
 	actors   sync.WaitGroup
 	observer *service // reads the database, and never crashes
-	events   []mockEvent
+	events   []stripemock.Event
 }
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
@@ -116,9 +117,9 @@ func (s *simulation) playCustomer(d *dice, id string) {
 			continue
 		}
 
-		kind := pick(d, goodCard, emptyCard, emptyCard, challengedCard, challengedCard, challengedCard, processingCard, chargedThen500)
+		kind := pick(d, stripemock.GoodCard, stripemock.EmptyCard, stripemock.EmptyCard, stripemock.ChallengedCard, stripemock.ChallengedCard, stripemock.ChallengedCard, stripemock.Processing, stripemock.ChargedThen500)
 		if d.oneIn(20) {
-			kind = notChargedThen500
+			kind = stripemock.NotChargedThen500
 		}
 		card := cardFor(kind, page, step)
 		s.doubleClick(d, func(p *process) bool {
@@ -189,7 +190,7 @@ func (s *simulation) playOperator() {
 func (s *simulation) playStripe(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
-		for _, event := range s.stripe.takeEvents() {
+		for _, event := range s.stripe.TakeEvents() {
 			s.events = append(s.events, event)
 			d := s.dice.split()
 			s.actors.Go(func() { s.playBank(d, event) })
@@ -200,22 +201,22 @@ func (s *simulation) playStripe(ctx context.Context) {
 	}
 }
 
-func (s *simulation) playBank(d *dice, event mockEvent) {
+func (s *simulation) playBank(d *dice, event stripemock.Event) {
 	switch {
-	case event.kind == "refund.created" && strings.Contains(string(event.body), `"pending"`):
+	case event.Kind == "refund.created" && strings.Contains(string(event.Body), `"pending"`):
 		s.delay(d)
-		s.stripe.endRefund(event.objectID, pick(d, "succeeded", "failed"))
-	case event.kind == "payment_intent.processing":
+		s.stripe.EndRefund(event.ObjectID, pick(d, "succeeded", "failed"))
+	case event.Kind == "payment_intent.processing":
 		s.delay(d)
-		s.stripe.moveOn(s.payment(event).Card, pick(d, "succeeded", "requires_payment_method"))
-	case event.kind == "payment_intent.requires_action" && !d.oneIn(6):
-		card := s.payment(event).Card
+		s.stripe.MoveOn(s.payment(event).Method, pick(d, "succeeded", "requires_payment_method"))
+	case event.Kind == "payment_intent.requires_action" && !d.oneIn(6):
+		card := s.payment(event).Method
 		d.sleep(10 * time.Second)
 		if !d.oneIn(4) {
-			s.stripe.moveOn(card, "requires_payment_method")
+			s.stripe.MoveOn(card, "requires_payment_method")
 			d.sleep(3 * time.Minute) // and then the customer tries again in that tab
 		}
-		s.stripe.moveOn(card, "succeeded")
+		s.stripe.MoveOn(card, "succeeded")
 	}
 }
 
@@ -227,21 +228,21 @@ func (s *simulation) delay(d *dice) {
 	d.sleep(pick(d, time.Millisecond, 30*time.Second))
 }
 
-func (s *simulation) payment(event mockEvent) mockIntent {
-	return s.stripe.payments(func(intent *mockIntent) bool { return intent.ID == event.objectID })[0]
+func (s *simulation) payment(event stripemock.Event) stripemock.Intent {
+	return paymentsAt(s.stripe, func(intent *stripemock.Intent) bool { return intent.ID == event.ObjectID })[0]
 }
 
 // deliver repeats an event until it's acknowledged, and checks that a success pays its order within
 // a minute.
-func (s *simulation) deliver(ctx context.Context, d *dice, event mockEvent) {
+func (s *simulation) deliver(ctx context.Context, d *dice, event stripemock.Event) {
 	s.delay(d)
-	for !s.staysOpenFor(time.Minute) || event.deliver(ctx, s.anyProcess(d).webhookHandler) != http.StatusNoContent {
+	for !s.staysOpenFor(time.Minute) || event.Deliver(ctx, s.anyProcess(d).webhookHandler) != http.StatusOK {
 		if ctx.Err() != nil {
 			return
 		}
 		time.Sleep(20 * time.Second)
 	}
-	if event.kind != "payment_intent.succeeded" {
+	if event.Kind != "payment_intent.succeeded" {
 		return
 	}
 
@@ -253,8 +254,8 @@ func (s *simulation) deliver(ctx context.Context, d *dice, event mockEvent) {
 }
 
 // orderOf reads the order's ID from a name that cardFor returned.
-func orderOf(intent mockIntent) string {
-	_, page, _ := strings.Cut(intent.Card, "#")
+func orderOf(intent stripemock.Intent) string {
+	_, page, _ := strings.Cut(intent.Method, "#")
 	return strings.Fields(page)[0]
 }
 
@@ -262,7 +263,7 @@ func (s *simulation) checkOrders() {
 	for i := range simulatedOrders {
 		order := s.order(fmt.Sprint("order-", i))
 		s.count(order.Status)
-		charges := s.stripe.payments(func(intent *mockIntent) bool { return isCharge(intent) && orderOf(*intent) == order.ID })
+		charges := paymentsAt(s.stripe, func(intent *stripemock.Intent) bool { return isCharge(intent) && orderOf(*intent) == order.ID })
 		receipts := slices.Compact(s.mailbox.received(order.ID))
 		switch {
 		case len(charges) > 1:
@@ -275,7 +276,7 @@ func (s *simulation) checkOrders() {
 			}
 		case len(charges) == 0 || charges[0].ID != order.Charge:
 			s.t.Errorf("%+v has the charges %+v, want the one in its row", order, charges)
-		case charges[0].Amount != order.Cents || !strings.Contains(charges[0].Card, fmt.Sprintf(" showing %d ", order.Cents)):
+		case charges[0].Amount != order.Cents || !strings.Contains(charges[0].Method, fmt.Sprintf(" showing %d ", order.Cents)):
 			s.t.Errorf("%+v has the charge %+v, want the total that the customer saw", order, charges[0])
 		case len(receipts) != 1:
 			s.t.Errorf("%s has receipts with the keys %q, want one key", order.ID, receipts)
@@ -287,7 +288,7 @@ func (s *simulation) checkOrders() {
 
 func (s *simulation) checkRefunds(order Order) {
 	made := map[int64]string{} // staff never mean to refund the same amount twice
-	for _, refund := range s.stripe.refundsOf(order.Charge) {
+	for _, refund := range refundsOf(s.stripe, order.Charge) {
 		if made[refund.Amount] != "" {
 			s.t.Errorf("%s was refunded twice for %d cents", order.ID, refund.Amount)
 		}
@@ -309,7 +310,7 @@ func (s *simulation) checkRefunds(order Order) {
 }
 
 func (s *simulation) checkNothingIsLeft() {
-	if s.stripe.refusedExcessRefund() {
+	if refusedExcessRefund(s.stripe) {
 		s.t.Error("the shop asked to refund more than a charge")
 	}
 	for unknown, err := range s.observer.shop.payments.Unknown(s.t.Context()) {
@@ -317,13 +318,16 @@ func (s *simulation) checkNothingIsLeft() {
 	}
 
 	// Stripe never contradicts itself here, so no event may be a conflict.
-	for _, sent := range s.events {
-		event, relevant, err := parseStripeEvent(sent.body)
-		if relevant {
-			err = s.observer.webhooks.apply(s.t.Context(), event)
+	handler, err := stripeWebhookHandler(stripemock.WebhookSecret, func(_ context.Context, event providerEvent) error {
+		if err := s.observer.webhooks.apply(s.t.Context(), event); err != nil {
+			s.t.Errorf("%+v failed: %v", event, err)
 		}
-		if err != nil {
-			s.t.Errorf("%s of %s failed: %v", sent.kind, sent.objectID, err)
+		return nil
+	})
+	testenv.Must(s.t, err)
+	for _, sent := range s.events {
+		if status := sent.Deliver(s.t.Context(), handler); status != http.StatusOK {
+			s.t.Errorf("%s of %s received a %d, want 200", sent.Kind, sent.ObjectID, status)
 		}
 	}
 }

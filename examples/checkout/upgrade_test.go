@@ -6,6 +6,7 @@ import (
 
 	"github.com/jmoiron/sqlx"
 
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 	"github.com/idem-go/idem/internal/testenv"
 	"github.com/idem-go/idem/internal/testenv/fakes/bubbledb"
 )
@@ -20,13 +21,13 @@ func TestChargeRequestNeverChanges(t *testing.T) {
 			"&payment_method=good&use_stripe_sdk=true"
 	)
 	withStripe(t, func(f *stripeFixture) {
-		f.click(goodCard)
-		if len(f.stripe.keys) != 1 {
-			f.t.Errorf("Stripe received %d keys, want 1", len(f.stripe.keys))
+		f.click(stripemock.GoodCard)
+		if len(f.stripe.Keys) != 1 {
+			f.t.Errorf("Stripe received %d keys, want 1", len(f.stripe.Keys))
 		}
-		for gotKey, saved := range f.stripe.keys {
-			if gotKey != key || saved.form.Encode() != form {
-				f.t.Errorf("Stripe received %s with the key %s, want %s with %s", saved.form.Encode(), gotKey, form, key)
+		for gotKey, saved := range f.stripe.Keys {
+			if gotKey != key || saved.Form.Encode() != form {
+				f.t.Errorf("Stripe received %s with the key %s, want %s with %s", saved.Form.Encode(), gotKey, form, key)
 			}
 		}
 	})
@@ -36,12 +37,12 @@ func TestChargeRequestNeverChanges(t *testing.T) {
 func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheLookup(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
-		for _, saved := range f.stripe.keys {
-			saved.form.Del("allowed_payment_method_types[0]")
-			saved.form.Set("payment_method_types[0]", "card")
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, stripemock.ChargedThen500)
+		for _, saved := range f.stripe.Keys {
+			saved.Form.Del("allowed_payment_method_types[0]")
+			saved.Form.Set("payment_method_types[0]", "card")
 		}
-		f.click(goodCard)
+		f.click(stripemock.GoodCard)
 		f.runJobAfter(time.Minute)
 		f.want("pending", "900 on charged-then-500")
 
@@ -54,10 +55,10 @@ func TestOrderThatAnOlderStripeGoLeftPendingIsPaidOnceByTheLookup(t *testing.T) 
 func TestWebhookFindsAnOrderFromBeforeTheUpgradeOnceItIsRetried(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, stripemock.ChargedThen500)
 		f.runJobAfter(time.Minute)
 		f.want("pending", "900 on charged-then-500")
-		f.deliver(f.stripe.takeEvents()...)
+		f.deliver(f.stripe.TakeEvents()...)
 		f.want("paid", "900 on charged-then-500")
 	})
 }
@@ -65,8 +66,8 @@ func TestWebhookFindsAnOrderFromBeforeTheUpgradeOnceItIsRetried(t *testing.T) {
 func TestLookupFinishesAnOrderWhoseEventCameBeforeTheUpgrade(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, chargedThen500)
-		f.deliver(f.stripe.takeEvents()...)
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, stripemock.ChargedThen500)
+		f.deliver(f.stripe.TakeEvents()...)
 		f.runJobAfter(3 * 24 * time.Hour)
 		f.runJobAfter(lookupInterval)
 		f.want("paid", "900 on charged-then-500")
@@ -77,7 +78,7 @@ func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidIsSettledByTheLookup(t *testing
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
 		old := f.shopWithoutOtherParts()
-		_, _ = old.pay(f.t.Context(), orderID, 1, chargedThen500)
+		_, _ = old.pay(f.t.Context(), orderID, 1, stripemock.ChargedThen500)
 		time.Sleep(rerunWindow + time.Minute)
 		_ = old.finishPending(f.t.Context())
 		f.shop.db.MustExec("UPDATE orders SET status = 'paid', charge = 'pi_1', version = version + 1")
@@ -85,7 +86,7 @@ func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidIsSettledByTheLookup(t *testing
 		f.runJobAfter(3 * 24 * time.Hour)
 		f.runJobAfter(lookupInterval)
 		f.wantNothingUnknown()
-		f.click(goodCard)
+		f.click(stripemock.GoodCard)
 		f.want("paid", "900 on charged-then-500")
 	})
 }
@@ -93,14 +94,14 @@ func TestOutcomeOfAnOrderThatAWebhookMarkedAsPaidIsSettledByTheLookup(t *testing
 func TestOrderThatAWebhookDeclinedIsPaidOnceAfterTheLookupCancelsItsPayment(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, challengedCard)
-		f.stripe.moveOn(challengedCard, "requires_payment_method")
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, stripemock.ChallengedCard)
+		f.stripe.MoveOn(stripemock.ChallengedCard, "requires_payment_method")
 		f.shop.db.MustExec("UPDATE orders SET status = 'declined', version = version + 1")
 
 		f.runJobAfter(3 * 24 * time.Hour)
-		f.click(goodCard)
-		f.stripe.moveOn(challengedCard, "succeeded") // in a tab that still has the client secret
-		f.deliver(f.stripe.takeEvents()...)
+		f.click(stripemock.GoodCard)
+		f.stripe.MoveOn(stripemock.ChallengedCard, "succeeded") // in a tab that still has the client secret
+		f.deliver(f.stripe.TakeEvents()...)
 		f.want("paid", "900 on good")
 	})
 }
@@ -110,14 +111,14 @@ func TestOrderThatAWebhookDeclinedIsPaidOnceAfterTheLookupCancelsItsPayment(t *t
 func TestOrderThatAWebhookDeclinedIsChargedAgainAfterItsPaymentIsRefunded(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
-		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, challengedCard)
+		_, _ = f.shopWithoutOtherParts().pay(f.t.Context(), orderID, 1, stripemock.ChallengedCard)
 		f.shop.db.MustExec("UPDATE orders SET status = 'declined'")
-		f.stripe.moveOn(challengedCard, "succeeded")
+		f.stripe.MoveOn(stripemock.ChallengedCard, "succeeded")
 
 		time.Sleep(time.Hour)
 		f.shop.db.MustExec("UPDATE orders SET version = version + 1 WHERE status = 'declined'")
-		f.stripe.refunds = []*mockRefund{{ID: "re_1", Amount: 900, Payment: "pi_1", Status: "succeeded"}}
-		f.click(goodCard)
+		f.stripe.Refunds = []*stripemock.Refund{{ID: "re_1", Amount: 900, Payment: "pi_1", Status: "succeeded"}}
+		f.click(stripemock.GoodCard)
 		f.runJobAfter(rerunWindow + time.Minute)
 		f.runJobAfter(lookupInterval)
 		if order := f.order(); order.Status != "paid" || order.Charge != "pi_2" {
@@ -135,8 +136,8 @@ func TestMigrationSkipsOnlyTheReceiptsOfOrdersThatWereAlreadyPaid(t *testing.T) 
 		db.MustExec(statement)
 	}
 
-	s := openService(t, db, newMockStripe(), emails)
-	testenv.Must(t, testenv.ErrorOf(s.shop.pay(t.Context(), "new", 1, goodCard)))
+	s := openService(t, db, stripemock.New(), emails)
+	testenv.Must(t, testenv.ErrorOf(s.shop.pay(t.Context(), "new", 1, stripemock.GoodCard)))
 	testenv.Must(t, s.receipts.sendDue(t.Context()))
 	if len(emails.received("old")) != 0 || len(emails.received("new")) != 1 {
 		t.Errorf("the receipts are %v, want one for the new order", emails.keys)

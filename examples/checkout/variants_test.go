@@ -22,7 +22,6 @@ func TestEachJobCompilesWithoutTheOthers(t *testing.T) {
 		{"receipts.go"},
 		{"refunds.go"},
 		{"webhooks.go"},
-		{"stripe.go", "stripe_lookup.go"},
 		{"stripe.go", "refunds.go", "stripe_refunds.go"},
 		{"stripe.go", "webhooks.go", "stripe_webhooks.go"},
 	} {
@@ -58,7 +57,7 @@ func TestSimulationFindsEachMistake(t *testing.T) {
 	}{
 		"webhook writes payment_failed to the order": {[]replacement{
 			{"stripe_webhooks.go", "stripe.EventTypePaymentIntentCanceled:", "stripe.EventTypePaymentIntentPaymentFailed:"},
-			{"stripe_webhooks.go", `object.Status == "canceled"`, `object.Status == "requires_payment_method"`},
+			{"stripe_webhooks.go", `e.Status == "canceled"`, `e.Status == "requires_payment_method"`},
 			write("!e.Succeeded", `"declined", ""`),
 		}, "was charged twice"},
 		"webhook only calls finish": {

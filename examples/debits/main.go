@@ -1,8 +1,8 @@
-// Command debits takes payments that don't end right away: 3-D Secure challenges and bank debits. It plays
-// four orders against a fake Stripe on the loopback interface, so it needs no account.
+// Command debits takes payments that don't end right away: 3-D Secure challenges, and bank debits that fall back to
+// a card. It plays five orders against a mock of Stripe, so it needs no account.
 //
-// Copy shop.go, stripe.go, and shop_test.go, and serve the routes as examples/charge does. They were
-// tested only against that fake, so try them in a Stripe sandbox.
+// Copy shop.go, stripe.go, backupcard.go, shop_test.go, and the package in ../stripepay, and serve the routes as
+// examples/charge does. They were tested only against that mock, so try them in a Stripe sandbox.
 // See docs/how-to/take-slow-payments.md.
 package main
 
@@ -21,9 +21,8 @@ import (
 	_ "modernc.org/sqlite"
 
 	idemsql "github.com/idem-go/idem/drivers/sql"
+	"github.com/idem-go/idem/examples/stripepay/stripemock"
 )
-
-const sampleCustomer = "cus_ann"
 
 func main() { tellStories(context.Background(), os.Stdout) }
 
@@ -34,40 +33,37 @@ func tellStories(ctx context.Context, out io.Writer) {
 	defer db.Close()
 	must(db.ExecContext(ctx, schema))
 
-	fake := new(fakeStripe)
-	api := httptest.NewServer(fake.routes())
-	defer api.Close()
-	s := &shop{db: db, stripe: newClient(api.URL, api.Client()), webhookSecret: dummyWebhookSecret}
+	mock := stripemock.New()
+	s := &shop{db: db, stripe: stripemock.NewClient(mock, 0), webhookSecret: stripemock.WebhookSecret, email: printEmail}
 	check(s.setUp(ctx, must(idemsql.Open(ctx, db))))
-	site := httptest.NewServer(s.routes())
-	defer site.Close()
 
 	resuming, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	background.Go(func() { check(s.payments.Resume(resuming)) })
 
-	send := func(r *http.Request) int {
-		r.Header.Set("X-Customer", sampleCustomer)
-		response, err := site.Client().Do(r)
-		check(err)
-		defer response.Body.Close()
-		return response.StatusCode
-	}
-	for _, story := range []struct{ order, method, event, status string }{
-		{"order-1", challengedCard, "Ann passes 3-D Secure", "succeeded"},
-		{"order-2", challengedCard, "She cancels instead", ""},
-		{"order-3", bankAccount, "Her bank pays a debit", "succeeded"},
-		{"order-4", bankAccount, "Her bank refuses a debit", "requires_payment_method"},
+	for _, story := range []struct{ order, method, backupCard, event, status string }{
+		{"order-1", stripemock.ChallengedCard, "", "Ann passes 3-D Secure", "succeeded"},
+		{"order-2", stripemock.ChallengedCard, "", "She cancels instead", ""},
+		{"order-3", stripemock.Processing, "", "Her bank pays a debit", "succeeded"},
+		{"order-4", stripemock.Processing, "", "Her bank refuses a debit", "requires_payment_method"},
+		{"order-5", stripemock.Processing, stripemock.GoodCard, "Her backup card steps in", "requires_payment_method"},
 	} {
 		ask := func(method, path string) int {
-			return send(must(http.NewRequestWithContext(ctx, method, site.URL+"/orders/"+story.order+path, http.NoBody)))
+			r, w := httptest.NewRequestWithContext(ctx, method, "/orders/"+story.order+path, http.NoBody), httptest.NewRecorder()
+			r.Header.Set("X-Customer", "cus_ann")
+			s.routes().ServeHTTP(w, r)
+			return w.Code
 		}
-		addOrder(ctx, db, story.order, story.method)
+		const insert = "INSERT INTO orders (id, customer, method, backup_card, cents) VALUES ($1, 'cus_ann', $2, $3, 900)"
+		must(db.ExecContext(ctx, insert, story.order, story.method, story.backupCard))
 		began := ask(http.MethodPost, "/pay")
 		if story.status == "" {
 			ask(http.MethodPost, "/cancel")
 		} else {
-			send(fake.moveOn(ctx, story.order, story.status, site.URL))
+			mock.MoveOn(story.method, story.status)
+		}
+		for _, event := range mock.TakeEvents() {
+			event.Deliver(ctx, s.routes())
 		}
 
 		ended := began
@@ -83,8 +79,9 @@ func tellStories(ctx context.Context, out io.Writer) {
 	check(s.payments.Drain(ctx))
 }
 
-func addOrder(ctx context.Context, db *sql.DB, id, method string) {
-	must(db.ExecContext(ctx, "INSERT INTO orders (id, customer, method, cents) VALUES ($1, $2, $3, 900)", id, sampleCustomer, method))
+func printEmail(_ context.Context, _ string, order Order) error {
+	_, err := fmt.Println("Please confirm your payment at /orders/" + order.ID)
+	return err
 }
 
 func check(err error) {

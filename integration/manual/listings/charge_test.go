@@ -90,7 +90,7 @@ func TestEachPartialRefundIsPaidOnceAfterTheProviderForgotItsKey(t *testing.T) {
 
 func TestOldOrderIsGivenUpOnlyIfItWasNotCharged(t *testing.T) {
 	t.Parallel()
-	wantListings(t, "adapt-a-payment.md", "charge_test.go", "order.PlacedAt")
+	wantListings(t, "adapt-a-payment.md", "charge_test.go", "time.Since(dueAt)")
 	type PlacedOrder struct {
 		ID       string
 		PlacedAt time.Time
@@ -99,6 +99,7 @@ func TestOldOrderIsGivenUpOnlyIfItWasNotCharged(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newCardShop(t)
 			charge := func(ctx context.Context, order PlacedOrder) (Receipt, error) {
+				dueAt := order.PlacedAt
 				send := func(_ context.Context, key string) (Receipt, error) {
 					if arrives {
 						_, _ = s.client.provider.Charge(key)
@@ -107,7 +108,7 @@ func TestOldOrderIsGivenUpOnlyIfItWasNotCharged(t *testing.T) {
 				}
 				find := func(ctx context.Context, key string) (Receipt, bool, error) {
 					receipt, found, err := s.client.Find(ctx, key)
-					if err == nil && !found && time.Since(order.PlacedAt) > 48*time.Hour {
+					if err == nil && !found && time.Since(dueAt) > 48*time.Hour {
 						err = ErrDeclined
 					}
 					return receipt, found, err

@@ -3,6 +3,8 @@ package guide
 import (
 	"context"
 	"time"
+
+	"github.com/idem-go/idem"
 )
 
 type Receipt struct{ ID string }
@@ -13,6 +15,7 @@ var (
 			Find func(context.Context, string) (Receipt, bool, error)
 		}
 	}
-	order       struct{ PlacedAt time.Time }
+	ctx         context.Context
+	dueAt       time.Time
 	ErrDeclined error
 )
