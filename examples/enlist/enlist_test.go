@@ -202,10 +202,3 @@ func newSQLiteService(tb testing.TB) service {
 	db.MustExec("CREATE TABLE payments (id INTEGER PRIMARY KEY, amount BIGINT)")
 	return service{db: db.DB, store: store.(*idemsql.Store)}
 }
-
-func newRequest(ctx context.Context, customer, key string, amount int) *http.Request {
-	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/payments", strings.NewReader(fmt.Sprintf(`{"amount":%d}`, amount)))
-	r.Header.Set("X-Customer", customer)
-	r.Header.Set("Idempotency-Key", key)
-	return r
-}
