@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -296,6 +297,8 @@ func outlastWindow(s *shop) {
 	time.Sleep(2 * time.Hour)
 }
 
+var namedForms = regexp.MustCompile(`(?:use|with) “(.*?)”`)
+
 func TestNoRecommendedActionPaysTwiceOrFailsAPaidOrder(t *testing.T) {
 	t.Parallel()
 	truths := map[admin.Evidence]string{admin.TookEffect: "paid", admin.WasDeclined: "declined", admin.NeverArrived: "never arrived"}
@@ -314,7 +317,11 @@ func TestNoRecommendedActionPaysTwiceOrFailsAPaidOrder(t *testing.T) {
 				var remedies []admin.Remedy
 				synctest.Test(t, func(t *testing.T) {
 					s := reach(t)
-					s.console().get(orderPage).want(t, map[string]bool{state.want: true})
+					shown := s.console().get(orderPage)
+					shown.want(t, map[string]bool{state.want: true})
+					for _, form := range namedForms.FindAllStringSubmatch(shown.body, -1) {
+						shown.want(t, map[string]bool{">" + form[1] + "<": true})
+					}
 					remedies = s.remedies()
 				})
 				for _, remedy := range remedies {

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"time"
 
@@ -45,17 +46,25 @@ func (d recordData) Advice() admin.Advice {
 	return d.Record.Advise()
 }
 
-// Headline is the advice as sentences. It has no remedies for a user who can't see their forms.
+// Headline is the advice as sentences.
 func (d recordData) Headline() string {
-	advice := d.Advice()
-	if d.User == "" {
-		advice.Remedies = nil
-	}
-	text := asSentences(advice.Explain(actionNames))
+	text := asSentences(d.Advice().Explain(d.actionNames()))
 	if r := &d.Record; r.ExpiresUnsettled() {
 		text += " Settle it within " + formatDuration(r.LifeLeft) + ", because " + admin.ExpiryWarning + "."
 	}
 	return text
+}
+
+// actionNames names the page's forms, or the commands if the user can't see those.
+func (d recordData) actionNames() map[admin.Action]string {
+	if d.User == "" {
+		return admin.Commands
+	}
+	names := maps.Clone(formNames)
+	if !d.IsSaga() { // one form has all the findings
+		names[admin.EndCall], names[admin.NotRun] = names[admin.RecordOutcome], names[admin.RecordOutcome]
+	}
+	return names
 }
 
 // RecommendsEnding reports whether a step that took effect calls for ending the call, rather than continuing it.

@@ -72,14 +72,14 @@ func TestHeldBackCallIsEndedAsItsStatusSaysWithoutAnOverride(t *testing.T) {
 	service.ResumeAfter(10 * time.Millisecond)
 
 	shown := command(t, "show", "po-1", "--store", address).stdout
-	for _, want := range []string{"with idem resolve --succeeded; that skips the rest", "finish that work yourself", " as tr_1"} {
+	for _, want := range []string{"with idem resolve, without --step; that skips the rest", "finish that work yourself", " as tr_1"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("got %s, want %q", shown, want)
 		}
 	}
 	fence := parse[recordJSON](t, command(t, "show", "po-1", "--json", "--store", address)).Fence
 	resolve := []string{"resolve", "po-1", "--fence", strconv.FormatInt(fence, 10)}
-	wantChange(t, address, exitFailed, "use idem resolve --succeeded without --step", append(resolve, "--step", "pay", "--succeeded", `"tr_1"`)...)
+	wantChange(t, address, exitFailed, "to end it, leave out --step", append(resolve, "--step", "pay", "--succeeded", `"tr_1"`)...)
 	wantChange(t, address, exitDone, "finish that work yourself", append(resolve, "--succeeded", `"tr_1"`)...)
 	if service.ResumeAfter(0); service.Seen().Requests != 1 {
 		t.Errorf("got %+v, want one request", service.Seen())

@@ -28,6 +28,20 @@ const (
 	FindStep                         // [Store.InterruptedSteps], which changes nothing
 )
 
+// Commands has the command for each action.
+var Commands = map[Action]string{
+	AskNow:         "idem retry",
+	RunNow:         "idem retry",
+	Resend:         "idem retry",
+	RecordStep:     "idem resolve --step",
+	Continue:       "idem resolve --continue",
+	NotRun:         "idem resolve --not-run",
+	EndCall:        "idem resolve, without --step",
+	RecordOutcome:  "idem resolve",
+	ReplaceOutcome: "idem resolve --replace",
+	FindStep:       "idem show --interrupted",
+}
+
 // Evidence is what an operator learned from a provider. It's a set, so that one [Remedy] can cover several answers.
 type Evidence uint8
 
@@ -62,17 +76,9 @@ func (a Advice) Recommends(action Action) bool {
 // Explain returns the meaning and the remedies as lowercase clauses that semicolons separate. names has a tool's name for
 // each action.
 func (a Advice) Explain(names map[Action]string) string {
-	if len(a.Remedies) == 0 {
-		return a.Meaning
-	}
-	return a.Meaning + "; " + a.ExplainRemedies(names)
-}
-
-// ExplainRemedies is like [Advice.Explain] without the meaning.
-func (a Advice) ExplainRemedies(names map[Action]string) string {
-	clauses := make([]string, len(a.Remedies))
-	for i, r := range a.Remedies {
-		clauses[i] = fmt.Sprintf(r.format, names[r.Action])
+	clauses := []string{a.Meaning}
+	for _, r := range a.Remedies {
+		clauses = append(clauses, fmt.Sprintf(r.format, names[r.Action]))
 	}
 	return strings.Join(clauses, "; ")
 }
@@ -113,8 +119,9 @@ var (
 	rerunStep     = Remedy{NeverArrived, NotRun, "if the provider never received the request, use %s"}
 	recordOutcome = Remedy{anyAnswer, RecordOutcome, "check whether it took effect, then use %s"}
 
-	endCall   = Remedy{TookEffect, EndCall, "if it took effect, record the call's result with %s; " + finishByHand}
-	rerunRest = Remedy{WasDeclined | NeverArrived, NotRun, "if nothing took effect apart from the finished steps, use %s"}
+	endCall     = Remedy{TookEffect, EndCall, "if it took effect, record the call's result with %s; " + finishByHand}
+	endAfterAny = Remedy{TookEffect, EndCall, "if any of them took effect, record the call's true outcome with %s; " + finishByHand}
+	rerunRest   = Remedy{WasDeclined | NeverArrived, NotRun, "if nothing took effect apart from the finished steps, use %s"}
 )
 
 // adviceRules has a rule for each state that needs more than [statusMeanings]. The first that applies decides.
@@ -147,7 +154,7 @@ var adviceRules = []struct {
 		func(s *situation) bool {
 			return s.HeldBack != nil && (len(s.OpenLookups) > 1 || len(s.interrupted) > 1)
 		}, explainHeldBack,
-		[]Remedy{endCall, rerunRest},
+		[]Remedy{endAfterAny, rerunRest},
 	},
 	{
 		func(s *situation) bool { return s.HeldBack != nil }, explainHeldBack,
@@ -172,7 +179,7 @@ var adviceRules = []struct {
 
 	{
 		func(s *situation) bool { return s.Status == Unknown && len(s.interrupted) > 1 }, says(severalStepsMeaning),
-		[]Remedy{endCall, rerunRest},
+		[]Remedy{endAfterAny, rerunRest},
 	},
 	{
 		func(s *situation) bool { return s.Status == Unknown && len(s.interrupted) == 1 }, says(stoppedMeaning),
@@ -200,7 +207,10 @@ var adviceRules = []struct {
 	},
 	{
 		func(s *situation) bool { return s.Status == Unknown && s.Input != nil }, explainUnknown,
-		[]Remedy{{0, FindStep, "if %s names a step, ask its provider, because an outcome for the whole call skips the rest of the function"}, recordStep, rerunStep},
+		[]Remedy{
+			{0, FindStep, "if %s names a step, settle only that step, and otherwise record the whole call's outcome, but " + finishByHand},
+			recordStep, rerunStep,
+		},
 	},
 	{func(s *situation) bool { return s.Status == Unknown }, explainUnknown, []Remedy{recordOutcome}},
 
