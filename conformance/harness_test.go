@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/idem-go/idem/driver"
 )
 
 // fullHarness returns a correct harness with all of its functions.
@@ -103,35 +101,41 @@ func TestMistakeInAHarnessFailsOnlyTheCasesThatMeetIt(t *testing.T) {
 	}
 }
 
+// outputInChild runs failing in another process, which calls the same test, and returns what that prints.
+func outputInChild(t *testing.T, failing func()) string {
+	t.Helper()
+	const variable = "IDEM_TEST_FAILING_HARNESS"
+	if os.Getenv(variable) != "" {
+		failing()
+		t.FailNow()
+	}
+
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env = append(os.Environ(), variable+"=1")
+	output, _ := child.CombinedOutput() // its status says that the test failed
+	return string(output)
+}
+
 func TestExactlyOnceNeedsEffectsBeforeAnyCaseRuns(t *testing.T) {
 	t.Parallel()
-	h := omitting(fullHarness(true), "Effect", "Effects")
-	if got := h.validateFor(driver.Capabilities{Guarantees: driver.GuaranteeSet(driver.ExactlyOnce)}); !strings.Contains(got, "Harness.Effect") {
-		t.Errorf("with ExactlyOnce, got %q, want a message that names Effect", got)
-	}
-	if got := h.validateFor(driver.Capabilities{Guarantees: driver.GuaranteeSet(driver.AtLeastOnce)}); got != "" {
-		t.Errorf("without ExactlyOnce, got %q, want no mistake", got)
+	got := outputInChild(t, func() { Run(t, omitting(fullHarness(true), "Skewed", "Effect", "Effects")) })
+	if !strings.Contains(got, "Harness.Effect and Harness.Effects are required") || strings.Count(got, "--- FAIL") != 1 {
+		t.Errorf("got\n%s\nwant one failure, which names the missing fields", got)
 	}
 }
 
 func TestGoroutineThatOutlivesItsBubbleFailsOnlyItsCase(t *testing.T) {
 	t.Parallel()
-	// The goroutines can never end, so they'd fail this process's check for leaks.
-	if os.Getenv("IDEM_TEST_STUCK_BUBBLE") == "" {
-		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), "IDEM_TEST_STUCK_BUBBLE=1")
-		output, _ := child.CombinedOutput()
-		if got := strings.Count(string(output), "a cleanup must stop each goroutine"); got != 2 {
-			t.Errorf("got %d failed cases that name the mistake, want 2:\n%s", got, output)
+	got := outputInChild(t, func() {
+		for _, run := range []func(*suite){
+			func(*suite) { go func() { select {} }() },
+			func(*suite) { select {} },
+		} {
+			c := testCase{run: run}
+			c.report(t, nil, c.execute(t, fullHarness(true)))
 		}
-		return
-	}
-
-	for _, run := range []func(*suite){
-		func(*suite) { go func() { select {} }() },
-		func(*suite) { select {} },
-	} {
-		c := testCase{run: run}
-		c.report(t, nil, c.execute(t, fullHarness(true)))
+	})
+	if strings.Count(got, "a cleanup must stop each goroutine") != 2 {
+		t.Errorf("got\n%s\nwant two failed cases that name the mistake", got)
 	}
 }
