@@ -49,7 +49,7 @@ const (
 )
 
 // payFunc is the part of the shop's function that differs between programs.
-type payFunc func(*shop, context.Context) (string, error)
+type payFunc func(context.Context, *shop) (string, error)
 
 func newShop(t *testing.T, truth admin.Evidence, pay payFunc) *shop {
 	t.Helper()
@@ -61,7 +61,7 @@ func newShop(t *testing.T, truth admin.Evidence, pay payFunc) *shop {
 		if id == "sample" {
 			return idem.Step(ctx, "alpha", func(context.Context) (string, error) { return "ch_0", nil })
 		}
-		receipt, failure := pay(s, ctx)
+		receipt, failure := pay(ctx, s)
 		if failure != nil && !errors.Is(failure, errCardDeclined) {
 			return "", failure
 		}
@@ -108,38 +108,38 @@ func (s *shop) charge(ctx context.Context, provider string) (string, error) {
 		})
 }
 
-func withLookup(s *shop, ctx context.Context) (string, error) { return s.charge(ctx, "alpha") }
+func withLookup(ctx context.Context, s *shop) (string, error) { return s.charge(ctx, "alpha") }
 
-func withoutLookup(s *shop, ctx context.Context) (string, error) {
+func withoutLookup(ctx context.Context, s *shop) (string, error) {
 	return idem.Step(ctx, "alpha", s.send)
 }
 
-func withoutStep(s *shop, ctx context.Context) (string, error) { return s.send(ctx) }
+func withoutStep(ctx context.Context, s *shop) (string, error) { return s.send(ctx) }
 
-func afterReserving(s *shop, ctx context.Context) (string, error) {
+func afterReserving(ctx context.Context, s *shop) (string, error) {
 	if _, err := idem.Step(ctx, "reserve", func(context.Context) (bool, error) { return true, nil }); err != nil {
 		return "", err
 	}
-	return withoutLookup(s, ctx)
+	return withoutLookup(ctx, s)
 }
 
-func besideAnEmail(s *shop, ctx context.Context) (string, error) {
+func besideAnEmail(ctx context.Context, s *shop) (string, error) {
 	isFirstRun := s.requests == 0
-	receipt, err := withoutLookup(s, ctx)
+	receipt, err := withoutLookup(ctx, s)
 	if isFirstRun {
 		_, _ = idem.Step(ctx, "email", func(context.Context) (bool, error) { return false, errNoResponse })
 	}
 	return receipt, err
 }
 
-func withBreaker(s *shop, ctx context.Context) (string, error) {
+func withBreaker(ctx context.Context, s *shop) (string, error) {
 	if s.prefersBeta {
 		return s.charge(ctx, "beta")
 	}
 	return s.charge(ctx, "alpha")
 }
 
-func withFallback(s *shop, ctx context.Context) (string, error) {
+func withFallback(ctx context.Context, s *shop) (string, error) {
 	if receipt, err := s.charge(ctx, "alpha"); err == nil {
 		return receipt, nil
 	}
@@ -487,8 +487,8 @@ func TestStepCanBeCorrectedUntilTheFunctionActsOnIt(t *testing.T) {
 func TestCorrectionIsRefusedBeforeItsConfirmationOnceARunUsedTheOutcome(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t, admin.TookEffect, func(s *shop, ctx context.Context) (string, error) {
-			_, _ = withoutLookup(s, ctx)
+		s := newShop(t, admin.TookEffect, func(ctx context.Context, s *shop) (string, error) {
+			_, _ = withoutLookup(ctx, s)
 			return "", errNoResponse // as from a refund outside of steps
 		})
 		s.place()
@@ -502,7 +502,7 @@ func TestCorrectionIsRefusedBeforeItsConfirmationOnceARunUsedTheOutcome(t *testi
 func TestAskingAboutWaitingCallsLeavesTheFailedOnes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t, admin.TookEffect, func(_ *shop, ctx context.Context) (string, error) {
+		s := newShop(t, admin.TookEffect, func(ctx context.Context, _ *shop) (string, error) {
 			return idem.StepWithLookup(ctx, "alpha", idem.Provider{KeyPurpose: "alpha", SearchLag: time.Minute, Deduplicates: true},
 				func(ctx context.Context, _ string) (string, error) {
 					if run, _ := idem.FromContext(ctx); strings.HasPrefix(run.Key(), "debit") {

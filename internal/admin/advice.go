@@ -76,7 +76,8 @@ func (a Advice) Recommends(action Action) bool {
 // Explain returns the meaning and the remedies as lowercase clauses that semicolons separate. names has a tool's name for
 // each action.
 func (a Advice) Explain(names map[Action]string) string {
-	clauses := []string{a.Meaning}
+	clauses := make([]string, 0, 1+len(a.Remedies))
+	clauses = append(clauses, a.Meaning)
 	for _, r := range a.Remedies {
 		clauses = append(clauses, fmt.Sprintf(r.format, names[r.Action]))
 	}
@@ -115,7 +116,7 @@ var (
 	askNow = Remedy{0, AskNow, "to ask now, use %s"}
 	runNow = Remedy{0, RunNow, "to run it now, use %s"}
 
-	recordStep    = Remedy{TookEffect | WasDeclined, RecordStep, "if the step took effect or was declined, record that with %s, and then continue the call"}
+	recordStep    = Remedy{TookEffect | WasDeclined, RecordStep, "if the step took effect or was declined, record that with %s, and continue the call"}
 	rerunStep     = Remedy{NeverArrived, NotRun, "if the provider never received the request, use %s"}
 	recordOutcome = Remedy{anyAnswer, RecordOutcome, "check whether it took effect, then use %s"}
 
@@ -158,7 +159,7 @@ var adviceRules = []struct {
 	},
 	{
 		func(s *situation) bool { return s.HeldBack != nil }, explainHeldBack,
-		[]Remedy{endCall, {WasDeclined, RecordStep, "if it was declined, record that with %s, and then continue the call"}, rerunStep},
+		[]Remedy{endCall, {WasDeclined, RecordStep, "if it was declined, record that with %s, and continue the call"}, rerunStep},
 	},
 
 	{

@@ -129,7 +129,8 @@ func (all summaries) add(text string, c *FailedCall) {
 	all[text].add(c)
 }
 
-func (all summaries) largestFirst() (groups []*Summary) {
+func (all summaries) largestFirst() []*Summary {
+	groups := make([]*Summary, 0, len(all))
 	for _, text := range slices.Sorted(maps.Keys(all)) {
 		groups = append(groups, all[text])
 	}

@@ -115,7 +115,7 @@ func (b *billingRun) lookupsSoFar() int {
 func (b *billingRun) fallBehind() {
 	time.Sleep(3 * time.Hour)
 	var loop sync.WaitGroup
-	loop.Go(func() { b.op.Resume(b.t.Context()) })
+	loop.Go(func() { _ = b.op.Resume(b.t.Context()) })
 	b.t.Cleanup(loop.Wait)
 	time.Sleep(10 * time.Second)
 }
