@@ -36,7 +36,8 @@ func TestOversizedWaitingIDIsRefusedButItsRequestIsNeverSentAgain(t *testing.T) 
 			}, idem.UntilDone())
 			testenv.Must(t, err)
 
-			if _, err := pay(t.Context(), "o-1"); !errors.As(err, new(*idem.Waiting)) || !errors.As(stepErr, new(*idem.Waiting)) {
+			_, err = pay(t.Context(), "o-1")
+			if w, isWaiting := errors.AsType[*idem.Waiting](err); !isWaiting || len(w.ID) != size || !errors.As(stepErr, new(*idem.Waiting)) {
 				t.Errorf("an ID of %d bytes: got %.200v, want the call and its step to wait", size, err)
 			}
 			const refusal = "but the limit is 65536"
