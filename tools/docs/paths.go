@@ -50,7 +50,7 @@ func brokenPaths(path, text string, docs map[string]*document) (problems []strin
 			continue
 		}
 		for _, match := range folderURL.FindAllStringSubmatch(line, -1) {
-			if _, err := os.Stat(filepath.FromSlash(match[1])); err != nil {
+			if _, err := os.Stat(filepath.FromSlash(match[1])); err != nil { //nolint:gosec // the pattern allows no dots
 				problems = append(problems, fmt.Sprintf("%s:%d: %s does not exist", path, i+1, match[1]))
 			}
 		}
