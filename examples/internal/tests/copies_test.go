@@ -69,7 +69,7 @@ func TestCopiesAndTheirTestsCompileInAnotherModule(t *testing.T) {
 func TestCopiedTestsPassInAnotherModule(t *testing.T) {
 	t.Parallel()
 	testenv.SkipUnlessAll(t, "it repeats the examples' crash tests")
-	t.Log(runGo(t, newReadersModule(t), "test", "-vet=off", "-timeout=30m", "./..."))
+	runGo(t, newReadersModule(t), "test", "-v", "-vet=off", "-timeout=30m", "./...")
 }
 
 // newReadersModule returns the folder of a module that has the copies. It shares a workspace with the repository's
@@ -96,10 +96,8 @@ func copyExample(t *testing.T, folder string, files []string, to string) {
 	testenv.Must(t, os.MkdirAll(to, 0o700))
 
 	for _, entry := range entries {
-		switch name := entry.Name(); {
-		case name == "testdata":
-			testenv.Must(t, os.CopyFS(filepath.Join(to, name), os.DirFS(filepath.Join(from, name))))
-		case slices.Contains(files, everyProgram) && strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go"):
+		name := entry.Name()
+		if slices.Contains(files, everyProgram) && strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
 			copyFile(t, filepath.Join(from, name), filepath.Join(to, name))
 		}
 	}
@@ -123,7 +121,8 @@ func runGo(t *testing.T, dir string, args ...string) string {
 	var problems strings.Builder
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Dir, cmd.Stderr = dir, &problems
-	cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK=")
+	// A reader saves their own versions instead of copying testdata, whose types have our import paths.
+	cmd.Env = append(cmd.Environ(), "GOPROXY=off", "GOWORK=", "IDEMTEST_SAVE=1")
 	output, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go %s: %v\n%s%s", args[0], err, &problems, output)
