@@ -35,16 +35,19 @@ func (r stepRunner) hiddenByFailure(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	reached := r.call.steps.reachedSteps()
-	if !r.run.FoundNotRun && r.skipsNestedCall(listed, reached) {
-		return "an earlier run began a nested call or a job that this run did not reach", nil
+	skipped, err := r.skippedCalls(ctx, listed)
+	if err != nil {
+		return "", err
 	}
-	if r.run.Settings.RerunWindow == 0 {
+	reached, finished := r.call.steps.reachedSteps(), steprecord.WithoutNotes(listed)
+	names := reached.outsideOutcomes(reached.missedFinished(finished))
+	switch {
+	case len(skipped) > 0 && !r.run.FoundNotRun && r.hidesCall(skipped, reached, finished, names):
+		return skippedCallText, nil
+	case r.run.Settings.RerunWindow == 0:
 		return "", nil
 	}
 
-	finished := steprecord.WithoutNotes(listed)
-	names := reached.missedFinished(finished)
 	if !r.run.FoundNotRun {
 		interrupted, err := r.missedInterrupted(ctx, reached)
 		if err != nil {
@@ -78,33 +81,64 @@ func (r stepRunner) hiddenOutsideOfSteps() string {
 // earlier run's work. err is nil if a transport's response is the failure.
 func (c *Call) withholdIfHiding(ctx context.Context, err error) error {
 	run := engine.FromContext(ctx)
-	if run == nil || !run.FollowsRun() || callOfRun(run) != c || c.isUntilDone() || !run.CanKeepStepNotes() || run.StoresNothing() {
+	if run == nil || callOfRun(run) != c || c.isUntilDone() {
 		return err
 	}
-	guarded := guardedRuns(run)
+	if err != nil {
+		noteFailureInCaller(run)
+	}
+	r := stepsOf(run)
+	guard := r.guardOfFailure()
 	switch {
-	case len(guarded) == 0, run.FoundNotRun, !run.MayFollowWork:
+	case guard == nil, run.StoresNothing():
 		return err
-	case err == nil && !run.ResultFailed(), err != nil && !c.endsRequest(ctx, err, len(guarded) > 1):
+	case err == nil && !run.ResultFailed(), err != nil && !c.endsRequest(ctx, err):
 		return err
-	}
-	// A call between a payment and the call that guards it stays released, so that an operator has one key to settle.
-	guard := guarded[slices.IndexFunc(guarded, func(r *engine.Run) bool { return callOfRun(r).guardsPayments() })]
-	if guard.FoundNotRun {
+	case err != nil && r.hasOpenNestedCall() && c.Classifier().StoresFailures(): // see [Call.Judge]
 		return err
 	}
 
-	hidden, readErr := stepsOf(run).hiddenByFailure(ctx)
-	switch {
+	switch hidden, readErr := r.hiddenByFailure(ctx); {
 	case readErr != nil:
-		return c.Error(&engine.Problem{Reason: engine.StoreFailed, Detail: unreadStepsText, Err: readErr})
-	case hidden == "":
-		return err
-	case err != nil:
+		return r.unreadStepsError(readErr)
+	case hidden != "":
+		return r.withhold(ctx, guard, hidden, err)
+	}
+	return err
+}
+
+// endsRequest reports whether err is a permanent failure that no later run would replace.
+func (c *Call) endsRequest(ctx context.Context, err error) bool {
+	if !c.Classifier().StoresFailures() && !c.Config.DropsRefusedRequests {
+		return false
+	}
+	return c.Classifier().DeclaredKind(ctx, err) == driver.KindDomain || c.isJob() && c.onlyPassesOnDecline(ctx, err)
+}
+
+// guardOfFailure returns the run whose outcome becomes unknown if this one's failure hides work, or nil if it can't hide
+// any. A call between a payment and the call that guards it stays released, so that an operator has one key to settle.
+func (r stepRunner) guardOfFailure() *engine.Run {
+	if !r.run.MayFollowWork || !r.run.CanKeepStepNotes() {
+		return nil
+	}
+	for _, run := range guardedRuns(r.run) {
+		switch {
+		case run.FoundNotRun:
+			return nil
+		case callOfRun(run).guardsPayments():
+			return run
+		}
+	}
+	return nil
+}
+
+// withhold stops guard, and returns what replaces the failure err, which may be nil.
+func (r stepRunner) withhold(ctx context.Context, guard *engine.Run, hidden string, err error) error {
+	if err != nil {
 		hidden += "; it failed with: " + messageOf(err)
 	}
-	c.Op.LogCallWarning(ctx, hiddenWorkLogText, c.Info(), errors.New(hidden))
-	withheld := c.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: guard == run, Detail: hidden})
+	r.call.Op.LogCallWarning(ctx, hiddenWorkLogText, r.call.Info(), errors.New(hidden))
+	withheld := r.call.Error(&engine.Problem{Reason: engine.OutcomeUnknown, Final: guard == r.run, Detail: hidden})
 	guard.AwaitFinding()
 	callOfRun(guard).steps.stop(guard, withheld)
 	return withheld
@@ -112,11 +146,6 @@ func (c *Call) withholdIfHiding(ctx context.Context, err error) error {
 
 const unreadStepsText = "a failure is not stored, because the steps of earlier runs cannot be read"
 
-// endsRequest reports whether err is a permanent failure that no later run would replace. If isNested, the enclosing
-// call may store it.
-func (c *Call) endsRequest(ctx context.Context, err error, isNested bool) bool {
-	if !isNested && !c.Classifier().StoresFailures() && !c.Config.DropsRefusedRequests {
-		return false
-	}
-	return c.Classifier().DeclaredKind(ctx, err) == driver.KindDomain || c.isJob() && c.onlyPassesOnDecline(ctx, err)
+func (r stepRunner) unreadStepsError(err error) error {
+	return r.call.Error(&engine.Problem{Reason: engine.StoreFailed, Detail: unreadStepsText, Err: err})
 }

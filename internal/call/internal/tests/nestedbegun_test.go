@@ -1,6 +1,7 @@
 package tests_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,10 +58,50 @@ var placements = map[string]placement{
 		t.Helper()
 		return inDo(t, store, key, inOrder(check, pay), idem.WithFailurePolicy(idem.PolicyRelease))
 	},
+	"in a step of a Do": func(t *testing.T, store driver.Driver, key string, check, pay function) function {
+		t.Helper()
+		return inDo(t, store, key, inOrder(check, step("outer", step("pay", pay))))
+	},
+	"in a Do whose error the order declares": func(t *testing.T, store driver.Driver, key string, check, pay function) function {
+		t.Helper()
+		errGone := errors.New("gone")
+		do := inDo(t, store, key, inOrder(replacingError(check, errSoldOut, errGone), pay))
+		return replacingError(do, errGone, errSoldOut)
+	},
+	"beside a check that cancels it": func(_ *testing.T, _ driver.Driver, _ string, check, pay function) function {
+		return func(ctx context.Context) error {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			refusal := check(ctx)
+			if refusal != nil {
+				cancel()
+			}
+			return cmp.Or(refusal, pay(ctx))
+		}
+	},
+	"in a step whose refusal is saved": func(_ *testing.T, _ driver.Driver, _ string, check, pay function) function {
+		return func(ctx context.Context) error {
+			err := step("pay", inOrder(check, pay))(ctx)
+			if errors.Is(err, errSoldOut) {
+				return cmp.Or(step("mark", succeeding)(ctx), err)
+			}
+			return err
+		}
+	},
 	"behind two Dos and a step": func(t *testing.T, store driver.Driver, key string, check, pay function) function {
 		t.Helper()
 		return inDo(t, store, key, step("pay", inDo(t, store, key+"/inner", inOrder(check, pay))))
 	},
+}
+
+func replacingError(f function, from, to error) function {
+	return func(ctx context.Context) error {
+		err := f(ctx)
+		if errors.Is(err, from) {
+			return to
+		}
+		return err
+	}
 }
 
 func succeeding(context.Context) error { return nil }
@@ -174,7 +215,8 @@ func TestFailureDoesNotHideAJobThatItsRunSkipped(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, store driver.Driver) {
 		t.Helper()
-		for name, place := range placements {
+		for _, name := range []string{"directly", "in a step", "behind a Do", "with its check in a Do", "in a step of a Do"} {
+			place := placements[name]
 			pay := enqueuing(t, store, name, newCardProvider(healthy).request)
 			for _, run := range []struct {
 				check error
@@ -202,27 +244,93 @@ func TestRerunMaySkipAJobThatPrecededItsDeclinedStep(t *testing.T) {
 	})
 }
 
-func TestJobBecomesNoDeadLetterIfItSkipsItsPayment(t *testing.T) {
+func TestRerunMaySkipAJobThatOnlyFollowsAnUnfinishedPayment(t *testing.T) {
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, store driver.Driver) {
 		t.Helper()
-		for name, wantUnknown := range map[string]bool{"skips": true, "is declined": false} {
-			var check error
-			cards := newCardProvider(losingRequests)
-			card := deployIn(t, store, "cards", cards.charge())
-			card.order = name
-			jobs := enqueue(t, store, name, inOrder(func(context.Context) error { return check }, card.calling))
-			if cards.set(decliningOrders); wantUnknown {
-				check = errSoldOut
+		for _, form := range []string{"step", "nested"} {
+			var d debits
+			pay, email := independently(d.debit), independently(enqueuing(t, store, form, succeeding))
+			if form == "nested" {
+				pay = deployIn(t, store, "debits", d.debit).calling
 			}
-			resumeAll(t, time.Hour, time.Hour, jobs)
+			order := deployIn(t, store, idem.Alias(form), func(ctx context.Context) error {
+				err := pay(ctx)
+				if errors.As(err, new(*idem.Waiting)) {
+					time.Sleep(time.Second)
+					testenv.Must(t, email(ctx))
+				}
+				return err
+			})
+			order.wantResponse(pending)
+			d.end(errDeclined)
+			order.wantResponse(failed)
+		}
+	})
+}
 
-			record, _, err := jobs.Inspect(t.Context(), name, idem.WithScope(name))
-			testenv.Must(t, err)
-			if want := map[bool]driver.State{true: driver.StateUncertain, false: driver.StateCompleted}[wantUnknown]; record.State != want {
-				t.Errorf("the job that %s is %v, want %v", name, record.State, want)
+func TestJobBecomesADeadLetterOnlyIfItCameToItsPayment(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		for name, place := range placements {
+			for check, want := range map[error]driver.State{errSoldOut: driver.StateUncertain, nil: driver.StateCompleted} {
+				var checked error
+				cards, key := newCardProvider(losingRequests), fmt.Sprint(name, ", ", check)
+				card := deployIn(t, store, "cards", cards.charge())
+				card.order = key
+				pay := place(t, store, key, func(context.Context) error { return checked }, card.calling)
+				jobs := enqueue(t, store, key, pay, idem.ReplayableSentinel("declined", errDeclined))
+				cards.set(decliningOrders)
+				checked = check
+				resumeAll(t, time.Hour, time.Hour, jobs)
+
+				record, _, err := jobs.Inspect(t.Context(), key, idem.WithScope(key))
+				testenv.Must(t, err)
+				if record.State != want {
+					t.Errorf("%s: the job is %v, want %v", key, record.State, want)
+				}
 			}
 		}
+	})
+}
+
+func TestFailureDoesNotHideAPaymentBehindADoThatExpired(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		card := deployIn(t, store, "cards", newCardProvider(losingReplies).charge())
+		op := withWindow(t, store, "checkouts", idem.WithRerunWindow(7*day))
+		request := entryPoints["Do"](t, op, inDo(t, store, "order-7", checkedFirst(card.calling)))
+		_ = request()
+		time.Sleep(3 * day)
+		if err := request(); !errors.Is(err, idem.ErrOutcomeUnknown) {
+			t.Errorf("got %v, want an unknown outcome", err)
+		}
+	})
+}
+
+// The debit outlasts both the order's window and its own 14 days.
+func TestFailureWaitsAsLongAsANestedDebitDoes(t *testing.T) {
+	t.Parallel()
+	onMemory(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		var d debits
+		debit, refunds := deployIn(t, store, "debits", d.debit), newBank(healthy)
+		order := deployIn(t, store, "orders", func(ctx context.Context) error {
+			if debit.calling(ctx) == nil {
+				return inOrder(step("refund", refunds.request), returning(errSoldOut))(ctx)
+			}
+			return errSoldOut
+		})
+		order.wantResponse(pending)
+		resumeAll(t, 6*time.Hour, 13*day, debit.op, order.op)
+		order.wantStatus(pending)
+		resumeAll(t, 6*time.Hour, 3*day, debit.op, order.op)
+		d.end(nil)
+		resumeAll(t, time.Hour, 4*time.Hour, debit.op, order.op)
+		order.wantStatus(failed)
+		refunds.wantPayments(t, 1)
 	})
 }
 
