@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,6 +38,8 @@ type shop struct {
 	isDone       bool
 	searchIsDown bool
 	prefersBeta  bool
+
+	beforeRouting func() error // if set, the function fails with its error before it chooses a provider
 
 	requests, payments int
 	row                string
@@ -132,12 +135,34 @@ func besideAnEmail(ctx context.Context, s *shop) (string, error) {
 	return receipt, err
 }
 
+// besideAnotherLookup also pays a fee, whose provider never gets the first request.
+func besideAnotherLookup(ctx context.Context, s *shop) (string, error) {
+	isFirstRun := s.requests == 0
+	_, feeErr := idem.StepWithLookup(idem.Independent(ctx), "fee", idem.Provider{KeyPurpose: "fee", SearchLag: 10 * time.Minute},
+		func(context.Context, string) (bool, error) { return true, errorIf(isFirstRun) },
+		func(context.Context, string) (bool, bool, error) { return false, false, errorIf(s.searchIsDown) })
+	receipt, err := withLookup(idem.Independent(ctx), s)
+	return receipt, cmp.Or(feeErr, err)
+}
+
+func errorIf(fails bool) error {
+	if fails {
+		return errNoResponse
+	}
+	return nil
+}
+
 func withBreaker(ctx context.Context, s *shop) (string, error) {
-	if s.prefersBeta {
+	switch {
+	case s.beforeRouting != nil:
+		return "", s.beforeRouting()
+	case s.prefersBeta:
 		return s.charge(ctx, "beta")
 	}
 	return s.charge(ctx, "alpha")
 }
+
+func failToRoute() error { return errNoResponse }
 
 func withFallback(ctx context.Context, s *shop) (string, error) {
 	if receipt, err := s.charge(ctx, "alpha"); err == nil {
@@ -258,6 +283,11 @@ var orderStates = map[string]struct {
 		s.place()
 		s.resumeAfter(2 * time.Hour)
 	}, "still asking"},
+	"unknown and asking about two steps": {besideAnotherLookup, func(s *shop) {
+		s.searchIsDown = true
+		s.place()
+		s.resumeAfter(2 * time.Hour)
+	}, "still asking"},
 	"held back":             {withBreaker, holdBackAfter(20 * time.Minute), `"beta" can't begin`},
 	"held back and unknown": {withBreaker, holdBackAfter(2 * time.Hour), `"beta" can't begin`},
 	"held back and woken": {withBreaker, func(s *shop) {
@@ -268,6 +298,35 @@ var orderStates = map[string]struct {
 		s.isAccepted = s.truth != admin.NeverArrived
 		holdBackAfter(20 * time.Minute)(s)
 	}, `"beta" can't begin`},
+	"held back before a run that failed sooner": {withBreaker, func(s *shop) {
+		holdBackAfter(20 * time.Minute)(s)
+		s.beforeRouting = failToRoute
+		s.resumeAfter(2 * time.Hour)
+		s.beforeRouting = nil
+	}, "can't begin"},
+	"held back before a retry that failed sooner": {withBreaker, func(s *shop) {
+		holdBackAfter(20 * time.Minute)(s)
+		s.beforeRouting = failToRoute
+		s.place()
+		s.beforeRouting = nil
+		time.Sleep(2 * time.Hour)
+	}, "can't begin"},
+	"held back and made due": {withBreaker, func(s *shop) {
+		holdBackAfter(20 * time.Minute)(s)
+		all := admin.Selection{Operation: "shop", Function: "order"}
+		testenv.Must(s.t, testenv.ErrorOf(admin.New(s.store, nil).RunPendingCalls(s.t.Context(), all, admin.Reason{Who: "ann", Why: "ticket 7"})))
+		time.Sleep(2 * time.Hour)
+	}, "can't begin"},
+	"held back and retried days later": {withBreaker, func(s *shop) {
+		holdBackAfter(20 * time.Minute)(s)
+		s.resumeAfter(72 * time.Hour)
+		s.place()
+	}, "can't begin"},
+	"held back for weeks": {withBreaker, func(s *shop) {
+		holdBackAfter(2 * time.Hour)(s)
+		s.resumeAfter(40 * 24 * time.Hour)
+		s.place()
+	}, "finish that work yourself"},
 	"unknown in its first step": {withoutLookup, outlastWindow, "stopped partway"},
 	"unknown in a later step":   {afterReserving, outlastWindow, "stopped partway"},
 	"unknown in two steps":      {besideAnEmail, outlastWindow, "several steps"},
@@ -344,6 +403,9 @@ func (s *shop) remedies() (all []admin.Remedy) {
 	if quick := r.Advise(); !quick.Recommends(admin.FindStep) || len(interrupted) == 1 { // the command's advice is for that step
 		advice = append(advice, quick)
 	}
+	if quick := r.Advise().Explain(admin.Commands); len(interrupted) > 1 && strings.Contains(quick, "never received the request") {
+		s.t.Errorf("got %q, which would repeat all of the steps %q after evidence about one", quick, interrupted)
+	}
 	for _, a := range advice {
 		findings := 0
 		for _, remedy := range a.Remedies {
@@ -418,6 +480,51 @@ func TestMistakenDeclineOfAHeldBackCallIsRepairedOnlyByEndingIt(t *testing.T) {
 		s.follow(end)
 		s.wantSettled(end)
 	})
+}
+
+func TestStepThatHeldBackAnotherNeverSucceedsByAccident(t *testing.T) {
+	t.Parallel()
+	for name, event := range map[string]func(*shop){
+		"a run that failed sooner": func(s *shop) {
+			s.beforeRouting = failToRoute
+			s.resumeAfter(20 * time.Minute)
+			s.beforeRouting = nil
+		},
+		"a caller who left": func(s *shop) {
+			ctx, leave := context.WithCancel(s.t.Context())
+			s.beforeRouting = func() error { leave(); return ctx.Err() }
+			_, _ = s.order(ctx, "o-1")
+			s.beforeRouting = nil
+		},
+		"a corrected decline": func(s *shop) {
+			s.submit("step-failed", "error", "refused", "failure", "card declined")
+			time.Sleep(time.Second)
+			s.submit("step-failed", declineFields...)
+		},
+		"a continued decline": func(s *shop) {
+			s.submit("step-failed", declineFields...)
+			time.Sleep(time.Second)
+			s.submit("continue")
+		},
+	} {
+		t.Run("after "+name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := newShop(t, admin.TookEffect, withBreaker)
+				holdBackAfter(20 * time.Minute)(s)
+				event(s)
+				time.Sleep(time.Second)
+
+				record, _, err := s.op.Inspect(t.Context(), "o-1", idem.WithScope("order"))
+				testenv.Must(t, err)
+				err = s.op.Correct(t.Context(), "o-1", idem.Succeeded("ch_1"), idem.WithScope("order"), idem.AtStep("alpha"), idem.IfUnchanged(record))
+				if !errors.Is(err, idem.ErrConfig) {
+					s.resumeAfter(20 * time.Minute)
+					t.Errorf("got %v and then %d payments, want the step's success refused", err, s.payments)
+				}
+			})
+		})
+	}
 }
 
 func TestDecliningAProcessingDebitHasTheWarningOfNotRun(t *testing.T) {

@@ -100,6 +100,10 @@ type situation struct {
 	wasSearched bool
 }
 
+func (s *situation) hasSeveralOpenSteps() bool {
+	return len(s.OpenLookups) > 1 || len(s.interrupted) > 1
+}
+
 func advise(s *situation) Advice {
 	for _, rule := range adviceRules {
 		if rule.when(s) {
@@ -123,6 +127,9 @@ var (
 	endCall     = Remedy{TookEffect, EndCall, "if it took effect, record the call's result with %s; " + finishByHand}
 	endAfterAny = Remedy{TookEffect, EndCall, "if any of them took effect, record the call's true outcome with %s; " + finishByHand}
 	rerunRest   = Remedy{WasDeclined | NeverArrived, NotRun, "if nothing took effect apart from the finished steps, use %s"}
+
+	// rerunUnseen replaces rerunStep unless a search showed that only one step was interrupted, because "not run" repeats them all.
+	rerunUnseen = Remedy{NeverArrived, NotRun, rerunRest.format}
 )
 
 // adviceRules has a rule for each state that needs more than [statusMeanings]. The first that applies decides.
@@ -152,14 +159,12 @@ var adviceRules = []struct {
 
 	// Recording the open step's success would free the new step, which may be the same payment.
 	{
-		func(s *situation) bool {
-			return s.HeldBack != nil && (len(s.OpenLookups) > 1 || len(s.interrupted) > 1)
-		}, explainHeldBack,
+		func(s *situation) bool { return s.HeldBack != nil && s.hasSeveralOpenSteps() }, explainHeldBack,
 		[]Remedy{endAfterAny, rerunRest},
 	},
 	{
 		func(s *situation) bool { return s.HeldBack != nil }, explainHeldBack,
-		[]Remedy{endCall, {WasDeclined, RecordStep, "if it was declined, record that with %s, and continue the call"}, rerunStep},
+		[]Remedy{endCall, {WasDeclined, RecordStep, "if it was declined, record that with %s, and continue the call"}, rerunUnseen},
 	},
 
 	{
@@ -169,7 +174,11 @@ var adviceRules = []struct {
 	{func(s *situation) bool { return s.Wait != nil && (s.AwaitsRunNow() || !s.CanRunNow()) }, (*situation).explainWait, nil},
 	{func(s *situation) bool { return s.Wait != nil && s.AsksIfRunNow() }, (*situation).explainWait, []Remedy{askNow}},
 	{func(s *situation) bool { return s.Wait != nil }, (*situation).explainWait, []Remedy{runNow}},
-	{func(s *situation) bool { return s.IsAsking }, says(askingMeaning), []Remedy{askNow, recordStep, rerunStep}},
+	{
+		func(s *situation) bool { return s.IsAsking && s.hasSeveralOpenSteps() }, says(askingMeaning + "; " + severalStepsMeaning),
+		[]Remedy{askNow, endAfterAny, rerunRest},
+	},
+	{func(s *situation) bool { return s.IsAsking }, says(askingMeaning), []Remedy{askNow, recordStep, rerunUnseen}},
 	{func(s *situation) bool { return s.CanRunNow() && !s.AwaitsRunNow() }, says(statusMeanings[Unfinished]), []Remedy{runNow}},
 
 	{
@@ -204,13 +213,13 @@ var adviceRules = []struct {
 	},
 	{
 		func(s *situation) bool { return s.Status == Unknown && len(s.Steps) > 0 }, says(stoppedMeaning),
-		[]Remedy{{0, FindStep, "find the step with %s"}, recordStep, rerunStep},
+		[]Remedy{{0, FindStep, "find the step with %s"}, recordStep, rerunUnseen},
 	},
 	{
 		func(s *situation) bool { return s.Status == Unknown && s.Input != nil }, explainUnknown,
 		[]Remedy{
 			{0, FindStep, "if %s names a step, settle only that step, and otherwise record the whole call's outcome, but " + finishByHand},
-			recordStep, rerunStep,
+			recordStep, rerunUnseen,
 		},
 	},
 	{func(s *situation) bool { return s.Status == Unknown }, explainUnknown, []Remedy{recordOutcome}},

@@ -97,6 +97,20 @@ func TestStepOnCannotBeSettled(t *testing.T) {
 	})
 }
 
+func TestNotRunIsNotAdvisedForAStepOnBesideAnInterruptedPayment(t *testing.T) {
+	t.Parallel()
+	onEveryStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		ledger := stores.Operation(t, "ledger", allstores.Open(t, testenv.SQLite), idem.ExactlyOnce)
+		s := stalled(t, store, func(ctx context.Context, s *service) (_ transfer, err error) {
+			defer func() { err, _ = recover().(error) }()
+			_, _ = s.pay(ctx, "pay")
+			return idem.StepOn(ctx, ledger, "book", func(context.Context) (transfer, error) { panic(errTimeout) })
+		})
+		wantError(t, s.resolve(idem.Succeeded(paid), idem.AtStep("book")), idem.ErrConfig, "could pay twice")
+	})
+}
+
 func TestStepCannotBeSettledWhileItsCallRuns(t *testing.T) {
 	t.Parallel()
 	onEveryStore(t, func(t *testing.T, store driver.Driver) {
