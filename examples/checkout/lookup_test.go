@@ -38,13 +38,27 @@ func TestLookupDeclinesAPaymentThatNeverArrived(t *testing.T) {
 	})
 }
 
+func TestOrderThatCouldNotBeSentForADayIsNotChargedAfterItsCustomerLeft(t *testing.T) {
+	t.Parallel()
+	withStripe(t, func(f *stripeFixture) {
+		remember := f.shop.beforeSend
+		f.shop.beforeSend = func(context.Context, string, providerRequest) error { return errTimeout }
+		f.click(stripemock.GoodCard)
+		f.shop.beforeSend = remember
+		f.runJobAfter(rerunWindow + time.Minute)
+		f.runJobAfter(lookupInterval)
+		f.want("declined")
+	})
+}
+
 func TestLookupDoesNotDeclineACardThatFollowsADebitWithoutTryingIt(t *testing.T) {
 	t.Parallel()
 	withStripe(t, func(f *stripeFixture) {
+		shop, charger := f.shopWithoutOtherParts(), newStripeCharger(stripemock.NewClient(f.stripe, 0))
 		payWith := func(ctx context.Context, method string) (string, error) {
-			send := func(ctx context.Context, key string) (string, error) { return f.charger.charge(ctx, key, method, 900) }
-			find := func(ctx context.Context, key string) (string, bool, error) { return f.charger.find(ctx, key, 900) }
-			return f.shop.step(ctx, providerRequest{Purpose: method}, send, find)
+			send := func(ctx context.Context, key string) (string, error) { return charger.charge(ctx, key, method, 900) }
+			find := func(ctx context.Context, key string) (string, bool, error) { return charger.find(ctx, key, 900) }
+			return shop.step(ctx, providerRequest{Purpose: method}, send, find)
 		}
 		pay, err := idem.Wrap(f.shop.payments, "bill", idem.KeyOf(func(id string) string { return id }), func(ctx context.Context, _ string) (string, error) {
 			id, err := payWith(ctx, stripemock.Processing)

@@ -75,20 +75,12 @@ func newWebhooks(s *shop, store driver.Driver, finishRefund finishRefundFunc) (*
 
 // remember saves a request before it's sent, because its event can arrive before its response.
 func (w *webhooks) remember(ctx context.Context, providerKey string, request providerRequest) error {
-	if known, err := w.remembers(ctx, providerKey); err != nil || known {
+	if _, err := w.findRequest(ctx, providerKey); !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
 	_, err := w.shop.exec(ctx, "INSERT INTO provider_requests (provider_key, purpose, idem_key, order_id, cents) VALUES (?, ?, ?, ?, ?)",
 		providerKey, request.Purpose, request.Key, request.OrderID, request.Cents)
 	return err
-}
-
-func (w *webhooks) remembers(ctx context.Context, providerKey string) (bool, error) {
-	_, err := w.findRequest(ctx, providerKey)
-	if errors.Is(err, sql.ErrNoRows) {
-		return false, nil
-	}
-	return err == nil, err
 }
 
 // apply is the job. It never writes to an order or a refund itself, so those rows always agree with
