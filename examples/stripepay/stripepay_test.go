@@ -96,6 +96,26 @@ func TestOnlyAFailedOrAbandonedPaymentIsCanceled(t *testing.T) {
 	}
 }
 
+func TestOnlyAPersonStopsAPayment(t *testing.T) {
+	t.Parallel()
+	for reason, code := range map[stripe.PaymentIntentCancellationReason]string{
+		stripe.PaymentIntentCancellationReasonAutomatic:           "canceled",
+		stripe.PaymentIntentCancellationReasonExpired:             "canceled",
+		stripe.PaymentIntentCancellationReasonDuplicate:           stripepay.Stopped,
+		stripe.PaymentIntentCancellationReasonFraudulent:          stripepay.Stopped,
+		stripe.PaymentIntentCancellationReasonRequestedByCustomer: stripepay.Stopped,
+		"something_new": stripepay.Stopped,
+	} {
+		withOldPayment(t, func(t *testing.T, c stripepay.Client, mock *stripemock.Stripe) {
+			t.Helper()
+			mock.Intents[0].Status, mock.Intents[0].CancellationReason = "canceled", string(reason)
+			if got := find(t.Context(), c); got != "declined: "+code {
+				t.Errorf("%s: got %q, want a decline with the code %q", reason, got, code)
+			}
+		})
+	}
+}
+
 func TestAnotherRequestsPaymentIsNeitherUsedNorCanceled(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*stripemock.Intent){
