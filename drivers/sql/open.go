@@ -86,7 +86,7 @@ func New[T DB](ctx context.Context, db T, opts ...Option) (*Store, error) {
 	t := traits.Traits{
 		LimitsRequests: true, FiltersLists: true, FiltersFailedJobs: true, FiltersUnfinished: true,
 		ScopesToResume: s.scopesToResume, Requeue: s.requeue, WhyNoExactlyOnce: d.WhyNoExactlyOnce,
-		TenantRouting: s.db.tenantRouting, Log: s.db.log,
+		TenantRouting: s.db.tenantRouting, Log: s.db.log, MaxOutcome: s.db.maxOutcome,
 	}
 	t.FirstFormat = firstFormatDetector{migrator: &s.migrator}
 	t.SharedPoll = &traits.SharedPoll{Store: s, IdleScopes: s.idleScopes}

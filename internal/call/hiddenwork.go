@@ -8,6 +8,7 @@ import (
 
 	"github.com/idem-go/idem/driver"
 	"github.com/idem-go/idem/internal/engine"
+	"github.com/idem-go/idem/internal/format/callstate"
 	"github.com/idem-go/idem/internal/protocol/steprecord"
 )
 
@@ -46,6 +47,10 @@ func (r stepRunner) hiddenByFailure(ctx context.Context) (string, error) {
 		return skippedCallText, nil
 	case r.run.Settings.RerunWindow == 0:
 		return "", nil
+	case r.run.FoundNotRun && !r.call.isUntilDone():
+		if names, err = r.settledAsSuccess(ctx, names); err != nil {
+			return "", err
+		}
 	}
 
 	if !r.run.FoundNotRun {
@@ -59,6 +64,22 @@ func (r stepRunner) hiddenByFailure(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	return fmt.Sprintf("an earlier run began the steps %q, which this run did not reach", names), nil
+}
+
+// settledAsSuccess returns those of the finished steps whose success an operator recorded. Continuing their call
+// takes the same finding as "not run," but says the opposite.
+func (r stepRunner) settledAsSuccess(ctx context.Context, finished []string) (settled []string, _ error) {
+	call := driver.Record{Key: r.run.Key, Generation: r.run.Generation}
+	for _, name := range finished {
+		step, err := engine.Inspect(ctx, r.call.Op.Driver, steprecord.KeyOf(&call, name))
+		if err != nil {
+			return nil, err
+		}
+		if callstate.ParseOwner(step.Record.Owner).Role == callstate.SettledStep {
+			settled = append(settled, name)
+		}
+	}
+	return settled, nil
 }
 
 // hiddenOutsideOfSteps is the part of [stepRunner.hiddenByFailure] that comes from an UntilDone call's note.
@@ -123,7 +144,7 @@ func (r stepRunner) guardOfFailure() *engine.Run {
 	}
 	for _, run := range guardedRuns(r.run) {
 		switch {
-		case run.FoundNotRun:
+		case run.FoundNotRun && run != r.run:
 			return nil
 		case callOfRun(run).guardsPayments():
 			return run

@@ -119,7 +119,7 @@ func checkingCalls[T any](r stepRunner, fn func(context.Context) (T, error)) fun
 	return func(ctx context.Context) (T, error) {
 		result, err := fn(ctx)
 		guard := r.guardOfFailure()
-		if err == nil || guard == nil || r.call.Classifier().DeclaredKind(ctx, err) != driver.KindDomain {
+		if err == nil || guard == nil || guard.FoundNotRun || r.call.Classifier().DeclaredKind(ctx, err) != driver.KindDomain {
 			return result, err
 		}
 

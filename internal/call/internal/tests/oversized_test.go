@@ -3,6 +3,7 @@ package tests_test
 import (
 	"context"
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/idem-go/idem"
 	"github.com/idem-go/idem/internal/testenv"
+	"github.com/idem-go/idem/internal/testenv/servers/allstores"
 	"github.com/idem-go/idem/internal/testenv/stores"
 )
 
@@ -85,4 +87,17 @@ func TestErrorQuotesOnlyTheStartOfAFunctionsName(t *testing.T) {
 			t.Errorf("got %.1200v, want a short ErrConfig", err)
 		}
 	}
+}
+
+func TestResultSizeAboveASQLServersLimitIsRefused(t *testing.T) {
+	t.Parallel()
+	allstores.Each(t, []testenv.Name{testenv.SQLite, testenv.Postgres, testenv.MySQL}, func(t *testing.T, name testenv.Name) {
+		t.Helper()
+		store := allstores.NewPlace(t, name).Open(t).Driver
+		for size, want := range map[int]error{2 << 20: nil, 1<<30 + 1: idem.ErrConfig, math.MaxInt: nil} {
+			if _, err := idem.New("exports", store, idem.AtLeastOnce, idem.WithMaxResultSize(size)); !errors.Is(err, want) {
+				t.Errorf("a size of %d: got %v, want %v", size, err, want)
+			}
+		}
+	})
 }

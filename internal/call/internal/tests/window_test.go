@@ -3,6 +3,7 @@ package tests_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -164,6 +165,36 @@ func TestNotRunLetsAWithheldRefusalStand(t *testing.T) {
 		if first, again := request(), request(); !errors.Is(first, errOverQuota) || statusOf("", again) != failed {
 			t.Errorf("got %v and then %v, want the refusal and its replay", first, again)
 		}
+	})
+}
+
+func TestRefusalDoesNotHideAStepThatAnOperatorFoundDone(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		op := withWindow(t, store, "clusters")
+		request := entryPoints["Do"](t, op, checkedFirst(step("create", withKey(errTimeout))))
+		_, _ = request(), request()
+		time.Sleep(time.Second)
+		testenv.Must(t, op.Resolve(t.Context(), "cluster-1", idem.Succeeded(true), idem.AtStep("create")))
+		testenv.Must(t, op.Resolve(t.Context(), "cluster-1", idem.NotRun()))
+		if err := request(); !errors.Is(err, idem.ErrOutcomeUnknown) || countUnknown(t, op) != 1 {
+			t.Errorf("got %v and %d unknown outcomes, want one", err, countUnknown(t, op))
+		}
+	})
+}
+
+func TestNoticeOfAWithheldRefusalHasTheRecordsFence(t *testing.T) {
+	t.Parallel()
+	onEachStore(t, func(t *testing.T, store driver.Driver) {
+		t.Helper()
+		var log testenv.Log
+		op := withWindow(t, store, "clusters", idem.WithLogger(log.Logger()))
+		request := entryPoints["Do"](t, op, checkedFirst(step("create", withKey(errTimeout))))
+		_, _ = request(), request()
+		record, _, err := op.Inspect(t.Context(), "cluster-1")
+		testenv.Must(t, err)
+		log.WantLines(t, 1, "idem: outcome unknown", fmt.Sprint(record.Fence))
 	})
 }
 
