@@ -482,6 +482,19 @@ func TestMistakenDeclineOfAHeldBackCallIsRepairedOnlyByEndingIt(t *testing.T) {
 	})
 }
 
+func TestMistakenNotRunOfAHeldBackCallIsRepairedByEndingIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, admin.TookEffect, withBreaker)
+		holdBackAfter(20 * time.Minute)(s)
+		s.submit("not-run")
+
+		end := admin.Remedy{Action: admin.EndCall}
+		s.follow(end)
+		s.wantSettled(end)
+	})
+}
+
 func TestStepThatHeldBackAnotherNeverSucceedsByAccident(t *testing.T) {
 	t.Parallel()
 	for name, event := range map[string]func(*shop){

@@ -65,7 +65,7 @@ func (s *Store) Review(ctx context.Context, r *Record, f Finding, audience Audie
 	}
 	samples, err := s.Check(ctx, r, f)
 	// An override here would make the only safe remedy look like the one that pays again.
-	if errors.Is(err, errNoSample) && r.HeldBack != nil {
+	if errors.Is(err, errNoSample) && r.WasHeldBack() {
 		samples.warnings, err = append(samples.warnings, noSampleWarning), nil
 	}
 	review.Sample, review.Waived = samples.Recent(), samples.waived
@@ -102,7 +102,7 @@ func (s *Store) interruptedWarnings(ctx context.Context, r *Record, f Finding) (
 	switch names, err := s.InterruptedSteps(ctx, r); {
 	case err != nil || len(names) == 0:
 		return nil, err
-	case repeatsSteps && r.AdviseAfterSearch(names).Recommends(EndCall):
+	case repeatsSteps && (r.WasHeldBack() || r.AdviseAfterSearch(names).Recommends(EndCall)):
 		return []string{fmt.Sprintf(interruptedWarningFormat, names) + endCallInsteadAdvice}, nil
 	case repeatsSteps:
 		return []string{fmt.Sprintf(interruptedWarningFormat, names) + recordStepFirstAdvice}, nil
