@@ -3,9 +3,9 @@ package tests_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -194,7 +194,7 @@ func TestNoticeOfAWithheldRefusalHasTheRecordsFence(t *testing.T) {
 		_, _ = request(), request()
 		record, _, err := op.Inspect(t.Context(), "cluster-1")
 		testenv.Must(t, err)
-		log.WantLines(t, 1, "idem: outcome unknown", fmt.Sprint(record.Fence))
+		log.WantLines(t, 1, "idem: outcome unknown", strconv.FormatInt(record.Fence, 10))
 	})
 }
 
