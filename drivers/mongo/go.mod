@@ -3,7 +3,7 @@ module github.com/idem-go/idem/drivers/mongo
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	go.mongodb.org/mongo-driver/v2 v2.11.0
 )
 

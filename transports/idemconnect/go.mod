@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	connectrpc.com/connect v1.21.1
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
-	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
+	github.com/idem-go/idem/transports/internal/rpc v0.0.0-20270110142259-0bc89782adea
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5
 	google.golang.org/protobuf v1.36.12
 )

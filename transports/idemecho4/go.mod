@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemecho4
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	github.com/labstack/echo/v4 v4.16.6
 )
 

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/google/jsonschema-go v0.4.4
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/modelcontextprotocol/go-sdk v1.9.1
 	modernc.org/sqlite v1.64.0

@@ -3,7 +3,7 @@ module github.com/idem-go/idem/transports/idemrabbitmq
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	github.com/rabbitmq/amqp091-go v1.17.0
 )
 

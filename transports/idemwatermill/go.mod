@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	go.uber.org/goleak v1.3.0
 )
 

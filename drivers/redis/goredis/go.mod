@@ -3,7 +3,7 @@ module github.com/idem-go/idem/drivers/redis/goredis
 go 1.27.0
 
 require (
-	github.com/idem-go/idem v0.0.0-20270110070348-75abe54cb51f
+	github.com/idem-go/idem v0.0.0-20270110142259-0bc89782adea
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/redis/rueidis v1.0.80
 )
